@@ -151,19 +151,20 @@ for (const [place, isSameAddress] of [
       await dc.assertKeys(clients, 'other')
     }))
 
-test('the reads at a client agent wait while it follows a rebuilt server', () =>
-  runIn(new Clusters(1), async (dc) => {
-    const [lost] = dc.servers as [Machine]
-    await dc.sleep(2000)
-    lost.crash()
-    const rebuilt = await dc.startOther('rebuilt', { bind_addr: lost.ip })
-    const reads: Promise<string>[] = []
-    dc.onLog = (at, { message }) => {
-      if (message === 'following a rebuilt cluster') reads.push(dc.send('GET /v1/kv/?keys', '', { at }))
-    }
-    await dc.until('it has followed', async () => (await dc.alive(rebuilt)) === 'client rebuilt')
-    assert.deepEqual(await Promise.all(reads), ['200 ["other"]'])
-  }))
+for (const name of ['its old name', 'a new name'])
+  test(`a read waits while its client agent follows a server that was rebuilt under ${name}`, () =>
+    runIn(new Clusters(1), async (dc) => {
+      const [lost] = dc.servers as [Machine]
+      await dc.sleep(2000)
+      const reads: Promise<string>[] = []
+      dc.onLog = (at, { message }) => {
+        if (message.endsWith(`EventMemberReap: ${lost.name}`)) reads.push(dc.send('GET /v1/kv/?keys', '', { at }))
+      }
+      lost.crash()
+      const rebuilt = await dc.start(name === 'a new name' ? 'rebuilt' : lost.name, { ...ALONE, bind_addr: lost.ip })
+      await dc.until('it has followed', async () => (await dc.alive(rebuilt)) === `client ${rebuilt.name}`)
+      assert.deepEqual(await Promise.all(reads), ['200 []'])
+    }))
 
 test('a server of the lost cluster that returns harms neither the rebuilt one nor its client agent', () =>
   runIn(new Clusters(1), async (dc) => {

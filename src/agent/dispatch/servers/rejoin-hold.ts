@@ -25,6 +25,8 @@ import { type QueryTimes, waitMsOf } from './hold.ts'
 
 /** A few round trips, two gossip intervals and a commit. Calls go on afterwards even if gossip is still blocked. */
 const HOLD_MS: Millis = 750
+/** Two exchanges of gossip: one shows that another cluster is the successor, and one joins it. */
+const CHANGE_MS: Millis = 1_000
 /** A new leader serves within this time. Only a server that reports no leader prolongs the wait. */
 const ELECTION_MS: Millis = 15_000
 const POLL_MS: Millis = 250
@@ -73,7 +75,7 @@ export class RejoinHold {
   #cutOff: 'failed' | 'silent' | undefined
   #check: { heardAt: Instant; cancel: Cancel } | undefined
   #endsAt: Instant | undefined
-  /** Set from a change of cluster until one of its servers is known. */
+  /** Set from the removal of a server of another cluster until a server joins. */
   #change: { endsAt: Instant; joined: Cancellation } | undefined
 
   /** @param lan undefined on a server, which holds no calls */
@@ -95,8 +97,8 @@ export class RejoinHold {
 
   onMember(event: MemberEventKind, { tags, foreign }: SerfMember): void {
     if (this.#lan === undefined || !isServer(tags)) return
-    if (foreign === 'left-behind') {
-      this.#change = { endsAt: this.#host.now() + HOLD_MS, joined: this.#change?.joined ?? new Cancellation() }
+    if (foreign !== undefined) {
+      this.#change = { endsAt: this.#host.now() + CHANGE_MS, joined: this.#change?.joined ?? new Cancellation() }
     }
     if (event === 'failed') this.onFailure()
     if (event === 'join') {
@@ -105,11 +107,11 @@ export class RejoinHold {
     }
   }
 
-  /** @returns a promise to wait for, if the agent has no server only because it is changing its cluster */
+  /** @returns a promise to wait for, if the agent has just lost its last live server and may be changing its cluster */
   joining(): Promise<void> | undefined {
     if (this.#change === undefined) return undefined
     const leftMs = this.#change.endsAt - this.#host.now()
-    if (leftMs <= 0 || this.#servers.addresses().length > 0) return undefined
+    if (leftMs <= 0 || !this.#lan?.serf.roster.servers().every(isGone)) return undefined
     return sleep(this.#host, leftMs, this.#change.joined)
   }
 
