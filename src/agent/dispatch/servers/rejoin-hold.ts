@@ -59,6 +59,8 @@ export function catalogWaitMs(
 export interface LocalServers {
   /** The preferred one comes first. */
   addresses(): string[]
+  /** Whether one is listed that has not failed. Gossip's roster may know of it a moment earlier. */
+  hasLive(): boolean
   /** When the server's present connection last delivered anything. */
   heardAt(address: string): Instant | undefined
   probe(address: string): Promise<ServerStatus | undefined>
@@ -111,7 +113,7 @@ export class RejoinHold {
   joining(): Promise<void> | undefined {
     if (this.#change === undefined) return undefined
     const leftMs = this.#change.endsAt - this.#host.now()
-    if (leftMs <= 0 || !this.#lan?.serf.roster.servers().every(isGone)) return undefined
+    if (leftMs <= 0 || this.#servers.hasLive()) return undefined
     return sleep(this.#host, leftMs, this.#change.joined)
   }
 

@@ -87,3 +87,31 @@ test('a write goes to a server that gossip has marked as failed only if that res
   }
   assert.deepEqual(outcomes, ['written', 'written', 'EOF, sent: false', 'i/o timeout, sent: false'])
 })
+
+test('after a change of cluster, calls wait until the router lists a server, which gossip knows earlier', async () => {
+  const sim = new Simulation({ seed: 1 })
+  const client = sim.add('client')
+  sim.join(sim.add('server', { role: 'consul', build: '1.16.4', port: '8300', vsn: '2', dc: 'dc1' }), client)
+  sim.run(1000)
+  const server = client.serf.member('server')!
+  const listeners: ((event: string, member: SerfMember) => void)[] = []
+  const router = runRouter({
+    host: { now: () => 0, wake: () => () => {}, soon() {}, random: seededRandom(1) },
+    pools: {
+      lan: { serf: { roster: client.serf.roster, members: () => [] } },
+      onMember: (name: PoolName, run: (typeof listeners)[number]) => name === 'lan' && listeners.push(run),
+    },
+    area: 'lan',
+    datacenter: 'dc1',
+    pool: { onSuspect() {}, onOldWatch() {}, drop() {} },
+    log: silentLog,
+  } as unknown as RouterDeps)
+  assert.equal(router.rejoin.joining(), undefined)
+  for (const run of listeners) run('reap', { ...server, foreign: 'moved' })
+  const joining = router.rejoin.joining()
+  assert.notEqual(joining, undefined)
+  for (const run of listeners) run('join', server)
+  await joining
+  assert.deepEqual([router.of('dc1').length, router.rejoin.joining()], [1, undefined])
+  router.stop()
+})

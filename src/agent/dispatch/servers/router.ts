@@ -95,6 +95,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
   const hold = new RejoinHold(host, area === 'lan' ? pools.lan : undefined, {
     addresses: () => responsive(datacenter).map(({ address }) => address),
+    hasLive: () => servers.of(datacenter).some(({ failed }) => !failed),
     heardAt: (address) => pool.link(address)?.heardAt,
     probe: async (address) => (await monitor.probe(address)).status,
   })
