@@ -38,7 +38,7 @@ const NEW_SNAPSHOT = eventFrame({ Index: 0, NewSnapshotToFollow: true })
 
 export interface Access {
   authorizer: Authorizer
-  /** The least index of a snapshot, so that blocking queries return after a change of the permissions. */
+  /** The least index of a snapshot, so that blocking queries return after a restore or a change of the permissions. */
   since: Index
   /** The permissions have been the same since this index. Without it, no view is resumed. */
   unchangedSince?: Index | undefined

@@ -121,7 +121,12 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   const aclChanges = new Map<string, Index>()
   let stopped = false
   let isRestarting = false
-  store.onReplace(() => endAll(RESET))
+  /** No later snapshot has a lower index: Consul's agents ignore a view whose index a restore has lowered. */
+  let replacedAt: Index = 0
+  store.onReplace(() => {
+    replacedAt = store.applied
+    endAll(RESET)
+  })
   // If this server stalls on a log entry that it cannot apply, end all subscriptions so that the subscribers move to
   // servers that are further ahead.
   replica.onStalled((entry) => {
@@ -208,7 +213,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     if (stopped) throw STOPPING
     if (replica.stalled() !== undefined) throw BEHIND
     const subscriber = new Subscriber(call, scheduler, reportLimit)
-    const since = aclChanges.get(token) ?? 0
+    const since = Math.max(aclChanges.get(token) ?? 0, replacedAt)
     const access = { authorizer: resolved.authorizer, since, unchangedSince: unchangedSince(resolved, store) }
     const unsubscribe = source.subscribe(access, subscriber, clientIndex)
     const stopWatchingToken = guardPermissions(resolved, subscriber, {
