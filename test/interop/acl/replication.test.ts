@@ -162,10 +162,16 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       const { SecretID } = await primary.must<Token>('PUT', '/v1/acl/token', { Policies: [{ Name: 'third' }] })
       for (const at of [secondary, third]) {
         await all.until(`the token works, ${at.name}`, async () => (await write(at, SecretID)) === 200)
+        // Once Consul has replicated any policy, it ignores those that it has only cached.
+        if (at.kind === 'ours') continue
+        await all.until(`${at.name} has the policy`, async () => {
+          return (await at.must<{ Name: string }[]>('GET', '/v1/acl/policies')).some(({ Name }) => Name === 'third')
+        })
       }
       await primary.agent.kill()
       for (const at of [secondary, third]) {
-        assert.equal(await write(at, SecretID), 200, at.name)
+        const { status, body } = await at.request('PUT', '/v1/kv/x', 'x', SecretID)
+        assert.equal(status, 200, `${at.name} (${at.kind}): ${body}\n${at.agent.output().slice(-3000)}`)
         // Consul 1.8.7 servers without token replication then accept any token.
         if (at.kind !== '1.8.7') assert.equal(await write(at, 'nobody-knows-it'), 403, at.name)
       }
