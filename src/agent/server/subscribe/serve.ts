@@ -34,6 +34,7 @@ import { SUBSCRIBE_PATH, subscribeRequest } from '../../../wire/grpc/subscribe.t
 import { decode, encode } from '../../../wire/protobuf/protobuf.ts'
 import { type ResolvedToken, type ResolveToken, UNRESTRICTED } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
+import { trackRestores } from '../../dispatch/reads/blocking-queries.ts'
 import { stateFreshAt } from '../../dispatch/reads/freshness.ts'
 import type { LocalTokens } from '../../dispatch/servers/local-tokens.ts'
 import type { Router } from '../../dispatch/servers/router.ts'
@@ -122,11 +123,8 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   let stopped = false
   let isRestarting = false
   /** No later snapshot has a lower index: Consul's agents ignore a view whose index a restore has lowered. */
-  let replacedAt: Index = 0
-  store.onReplace(() => {
-    replacedAt = store.applied
-    endAll(RESET)
-  })
+  const restoredAt = trackRestores(store)
+  store.onReplace(() => endAll(RESET))
   // If this server stalls on a log entry that it cannot apply, end all subscriptions so that the subscribers move to
   // servers that are further ahead.
   replica.onStalled((entry) => {
@@ -213,7 +211,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     if (stopped) throw STOPPING
     if (replica.stalled() !== undefined) throw BEHIND
     const subscriber = new Subscriber(call, scheduler, reportLimit)
-    const since = Math.max(aclChanges.get(token) ?? 0, replacedAt)
+    const since = Math.max(aclChanges.get(token) ?? 0, restoredAt() ?? 0)
     const access = { authorizer: resolved.authorizer, since, unchangedSince: unchangedSince(resolved, store) }
     const unsubscribe = source.subscribe(access, subscriber, clientIndex)
     const stopWatchingToken = guardPermissions(resolved, subscriber, {
