@@ -15,6 +15,8 @@ export interface QueryOptions {
   MustRevalidate?: boolean
   StaleIfError?: Nanos
   Filter?: string
+  /** Present only in the requests of Consul's agents. */
+  AllowNotModifiedResponse?: false
 }
 
 export interface QueryMeta {

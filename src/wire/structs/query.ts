@@ -1,6 +1,16 @@
 /** The fields common to all read requests and replies (docs/internals/rpc.md). */
 import type { QuerySource } from '../../model/query.ts'
-import { bool, int, sparse, struct, text } from '../schema.ts'
+import { bool, type Codec, int, optional, sparse, struct, text } from '../schema.ts'
+
+/** Reads as false whatever was sent, so that a Consul server never omits its result from a call that we forward. */
+const declined: Codec<false> = {
+  ...bool,
+  read(r) {
+    r.bool()
+    return false
+  },
+  zero: () => false,
+}
 
 export const QUERY_OPTIONS = {
   Token: text,
@@ -14,6 +24,7 @@ export const QUERY_OPTIONS = {
   MustRevalidate: bool,
   StaleIfError: int,
   Filter: text,
+  AllowNotModifiedResponse: optional(declined),
 }
 
 export const TO_DATACENTER = { Datacenter: text }

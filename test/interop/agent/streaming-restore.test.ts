@@ -1,4 +1,4 @@
-/** A restore lowers indexes, and the views of Consul's client agent wake their watchers only for a higher one. */
+/** A restore lowers indexes, and the views and the cache of Consul's client agent wake watchers only for a higher one. */
 import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
@@ -21,17 +21,27 @@ test("a Consul client agent's blocking query returns when a restore removes an i
   const saved = await buffer((await snapshot.save()).archive)
   await register('two')
 
-  let index = 1
-  async function next(): Promise<string[]> {
-    const { headers, body } = await client.request('GET', `/v1/health/service/db?index=${index}&wait=30s`)
-    assert.equal(headers['x-consul-query-backend'], 'streaming')
-    assert.ok(Number(headers['x-consul-index']) > index, 'the query has timed out')
-    index = Number(headers['x-consul-index'])
-    return (JSON.parse(body) as { Node: { Node: string } }[]).map(({ Node }) => Node.Node)
+  /** A query that waits out its 10 minutes fails the test by its timeout. */
+  function watch(path: string, backend: string): () => Promise<string[]> {
+    let index = '1'
+    return async () => {
+      const { headers, body } = await client.request('GET', `/v1/${path}&index=${index}&wait=10m`)
+      assert.equal(headers['x-consul-query-backend'], backend)
+      index = String(headers['x-consul-index'])
+      return (JSON.parse(body) as { Node: { Node: string } }[]).map(({ Node }) => Node.Node)
+    }
   }
-  assert.deepEqual(await next(), ['one', 'two'])
+  // Consul does not stream a result that is sorted by distance, and reads it through its cache.
+  const watches = [
+    watch('health/service/db?stale', 'streaming'),
+    watch('health/service/db?cached&near=one', 'blocking-query'),
+  ]
+  async function expectNext(nodes: string[]): Promise<void> {
+    for (const next of watches) assert.deepEqual((await next()).sort(), nodes)
+  }
+  await expectNext(['one', 'two'])
   await snapshot.restore(Readable.from(saved))
-  assert.deepEqual(await next(), ['one'])
+  await expectNext(['one'])
   await register('three')
-  assert.deepEqual(await next(), ['one', 'three'])
+  await expectNext(['one', 'three'])
 })

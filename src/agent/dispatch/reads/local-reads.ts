@@ -31,6 +31,7 @@ import { finishWork } from '../finish-work.ts'
 import { waitMsOf } from '../servers/hold.ts'
 import { timed } from '../timed.ts'
 import { BlockingQueries } from './blocking-queries.ts'
+import { withIndexForConsulCache } from './consul-cache.ts'
 import type { Freshness } from './freshness.ts'
 import type { Wait } from './waiting-read.ts'
 
@@ -196,7 +197,8 @@ export class LocalReads {
           // The wait may have outlasted the lease, as it does when the process is paused.
           if (!options.AllowStale && freshness.needsQuorum({})) await this.#verifyLeader()
           countLookup?.(args, found)
-          return freshness.withMeta<M>(found, options, wait.read?.resultAge)
+          const result = withIndexForConsulCache(found, options, this.#reads.restoredAt())
+          return freshness.withMeta<M>(result, options, wait.read?.resultAge)
         }
         // A restore or a changed policy ends the wait of all reads with the token at once.
         await this.#scheduler.turn('watches')
