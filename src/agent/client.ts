@@ -20,6 +20,7 @@ import { reloadableLimit } from './dispatch/gate/rate-limit.ts'
 import { type AclChangeListener, watchAclChanges } from './dispatch/servers/acl-watcher.ts'
 import { clientDispatch } from './dispatch/servers/client.ts'
 import { type Router, runRouter } from './dispatch/servers/router.ts'
+import { IdentifiedWrites } from './dispatch/writes/identified-writes.ts'
 import { openPools, type Pools } from './network/gossip/pools.ts'
 import { withGrpcMethods } from './network/rpc/grpc-calls.ts'
 import { makePeers } from './network/rpc/peers.ts'
@@ -81,7 +82,8 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     )
   }
   const features = makeFeatureGate({ datacenter, pools, resolveToken })
-  const direct = dispatch.gatedBy(features)
+  const writes = new IdentifiedWrites(host, features)
+  const direct = dispatch.gatedBy(features, writes)
   const { sources, watched } = startSources(agent, { host, pools, pool, router, limit, direct, resolveToken })
   const views = new Views({
     host,
@@ -98,13 +100,14 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   disposables.adopt(views, stop)
 
   const boundsUnverified = config.acl.enabled && config.acl.defaultPolicy === 'deny'
-  const { backend, cache, leafCerts, local, leave, rejectRequests } = await runCommon(agent, {
+  const { backend, cache, leafCerts, local, opened, leave, rejectRequests } = await runCommon(agent, {
     pools,
     caller: makeGate(views, { host, resolveToken, boundsUnverified }),
     snapshot: views.snapshot,
     servers: pool,
     resolveToken,
     features,
+    writes,
     knowsLeader: () => router.monitor.knowsLeader(datacenter),
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
@@ -136,7 +139,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   return {
     backend,
     restartRole: clientRestartRole(agent, direct),
-    opened: local.start,
+    opened,
     joinAtStart: pools.joinAtStart,
     leave,
     rejectRequests() {

@@ -27,6 +27,8 @@ import type { FeatureGate } from './dispatch/feature-gate.ts'
 import { LockWatches } from './dispatch/reads/lock-watches.ts'
 import { agentTop } from './dispatch/top/agent-top.ts'
 import { AbandonedWrites, withWriteClient } from './dispatch/writes/abandoned-writes.ts'
+import { EarlierSenders } from './dispatch/writes/earlier-senders.ts'
+import type { IdentifiedWrites } from './dispatch/writes/identified-writes.ts'
 import type { Bootstrap } from './enrollment/auto-config/bootstrap.ts'
 import type { Enrollment } from './enrollment/open.ts'
 import type { GrpcPorts } from './mesh/grpc/ports.ts'
@@ -120,6 +122,8 @@ export interface Role {
   resolveToken: ResolveToken
   /** Refuses the features that a server lacks. */
   features: FeatureGate
+  /** Absent in dev mode. */
+  writes: IdentifiedWrites | undefined
   /** Whether the servers that hold the blocking queries of this datacenter know a leader. */
   knowsLeader(): boolean
   /** Information specific to the agent's role. */
@@ -135,6 +139,8 @@ export interface Common {
   cache: AgentCache
   leafCerts: LeafCerts
   local: RunningLocal
+  /** See `RunningNode`. */
+  opened(): void
   leave(): Promise<void>
   /** Ends blocking queries on the cache and on local state. */
   rejectRequests(): void
@@ -143,11 +149,14 @@ export interface Common {
 export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   const { config, nodeId, host, disk, tokens, signer, registry, carryOver, disposables } = agent
   const { onReload } = agent.reloads
-  const { pools, caller, resolveToken, features, clusterSize } = role
+  const { pools, caller, resolveToken, features, writes, clusterSize } = role
   const { datacenter } = config
   agent.callers.identityOf = (token, activity) => identityOf(resolveToken, token, activity)
   const members = () => pools.lan.serf.roster.upCount
   const stopping = new AbortController()
+  const earlierSenders =
+    writes &&
+    disposables.adopt(await EarlierSenders.open({ host, disk, writes, caller, features, token: tokens.forAgent }), stop)
   const local = await runLocal({
     config,
     carryOver: agent.carryOver,
@@ -229,7 +238,12 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     cache.stop()
     stopping.abort()
   }
-  return { backend, cache, leafCerts, local, leave, rejectRequests }
+  function opened(): void {
+    local.start()
+    // A late write may have changed this node in the catalog before its fence.
+    void earlierSenders?.fenceAll().then((hasFenced) => hasFenced && local.readmitted())
+  }
+  return { backend, cache, leafCerts, local, opened, leave, rejectRequests }
 }
 
 interface BackendComponents extends Pick<Common, 'cache' | 'leafCerts'>, Pick<Backend, 'self' | 'stopping'> {

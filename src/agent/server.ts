@@ -113,6 +113,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     servers: forwarding.calls,
     resolveToken,
     features,
+    writes: forwarding.writes,
     knowsLeader: () => raft.replica.role().leader !== null,
     roleInfo: () => ({
       kind: 'server',
@@ -203,7 +204,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     workers,
     restartRole,
     opened() {
-      local.start()
+      node.opened()
       workers?.start()
     },
     joinAtStart: pools.joinAtStart,

@@ -8,6 +8,7 @@
 import { InFlightSet } from '../../base/data/in-flight.ts'
 import type { Index, Instant } from '../../base/text/units.ts'
 import type { IdRefusal, WriteId } from '../../model/write-id.ts'
+import { isGivenUp } from './applied-writes.ts'
 
 /** They must fit into the header of an RPC. Beyond this the epoch rises instead, and other writes are sent again. */
 export const CANCELED_MAX = 256
@@ -15,6 +16,13 @@ export const CANCELED_MAX = 256
 const DATACENTERS_MAX = 8
 /** By how much the clocks of two machines may differ in their rate. */
 const CLOCK_RATE_MARGIN = 0.9
+/** Higher than any number that a sender reaches. */
+const FINAL = 2 ** 48
+
+/** An identity that gives up every copy which the sender has sent, or will send. */
+export function finalWriteId(Sender: string, Since: WriteId['Since']): WriteId {
+  return { Sender, Seq: FINAL, Floor: FINAL, Revision: FINAL, Epoch: FINAL, Canceled: null, Since }
+}
 
 /** A write whose caller waits. */
 export interface OpenWrite {
@@ -37,6 +45,11 @@ export class WriteSender {
 
   constructor(id: string) {
     this.#id = id
+  }
+
+  /** Whether every copy that it has sent has been answered. */
+  get isSettled(): boolean {
+    return this.#floor > this.#lastSeq && this.#revision === 0
   }
 
   begin(): OpenWrite {
@@ -69,6 +82,11 @@ export class WriteSender {
     if (canceled.length > CANCELED_MAX) return this.#raiseEpoch()
     this.#canceled = canceled
     this.#revision++
+  }
+
+  /** Whether the refusal of a copy shows that another process has used `finalWriteId` for this sender. */
+  wasFencedOff(write: OpenWrite, copy: WriteId, { start }: IdRefusal): boolean {
+    return start === undefined && !isGivenUp(copy, this.idOf(write))
   }
 
   /** @returns whether the leader can judge a further copy. If not, the outcome of the write cannot be known. */

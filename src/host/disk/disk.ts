@@ -5,6 +5,7 @@
  *   proconsul.json                  the layout version and the data keys (layout.ts)
  *   node-id, services/, checks/     small files, named as in Consul
  *   serf/local.*, serf/remote.*     keyring and snapshot of each gossip pool, in Serf's formats
+ *   write-senders                   whose writes the next process must fence off (agent/dispatch/writes)
  *   discovery/                      a client agent's last known answers, if it is set to keep them
  *   history/                        a server's history of the catalog (agent/server/history)
  *   raft/log/                       the Raft log (log/log.ts)

@@ -14,10 +14,10 @@ export const MAGIC = Buffer.from('PCSEALED')
 
 /**
  * Files with secrets: registrations, which include tokens, and the agent's own tokens, certificates and gossip keys.
- * Also the last known answers and the history, which are catalog data.
+ * Also the last known answers and the history, which are catalog data, and the IDs under which the agent sends writes.
  */
 const FOLDERS = ['services', 'services/configs', 'checks', 'checks/state', 'discovery', 'history']
-const NAMES = ['acl-tokens.json', 'auto-config.json', 'serf/local.keyring', 'serf/remote.keyring']
+const NAMES = ['acl-tokens.json', 'auto-config.json', 'serf/local.keyring', 'serf/remote.keyring', 'write-senders']
 /** Number of files rewritten concurrently. */
 const CONCURRENCY = 16
 

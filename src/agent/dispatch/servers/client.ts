@@ -24,7 +24,7 @@ import type { FeatureGate } from '../feature-gate.ts'
 import { rateReporter } from '../gate/rate-limit.ts'
 import { selectionWatcher } from '../reads/ignored-selection.ts'
 import { inDatacenter } from '../routing.ts'
-import { IdentifiedWrites } from '../writes/identified-writes.ts'
+import type { IdentifiedWrites } from '../writes/identified-writes.ts'
 import { isNoLeader, QUORUM_LOSS_MS, waitMsOf, withRemainingWait } from './hold.ts'
 import { LeaderRoute } from './leader-route.ts'
 import { catalogWaitMs, readsHealth } from './rejoin-hold.ts'
@@ -52,7 +52,7 @@ export interface ClientDispatch {
   /** For the token resolver, which only reads, and on which the feature gate depends. */
   ungated: Pick<Caller, 'call'>
   /** A caller whose writes the gate may refuse. */
-  gatedBy(features: Gate): Pick<Caller, 'call'>
+  gatedBy(features: Gate, writes: IdentifiedWrites): Pick<Caller, 'call'>
   snapshot: SnapshotCaller
   /** Fails all further calls. */
   stop(): void
@@ -167,8 +167,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
 
   return {
     ungated: { call: (method, args, context) => call(undefined, method, args, context) },
-    gatedBy(features) {
-      const gated = { gate: features, retry: { host, config, writes: new IdentifiedWrites(host, features) } }
+    gatedBy(features, writes) {
+      const gated = { gate: features, retry: { host, config, writes } }
       const watchSelection = selectionWatcher(host, features, log)
       return { call: (method, args, context) => watchSelection(method, args, call(gated, method, args, context)) }
     },

@@ -13,13 +13,18 @@ import type { Host } from '../../../host/host.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import type { ToDatacenter } from '../../../model/query.ts'
 import type { CallContext, Method } from '../../../model/rpc.ts'
-import { idRefusalOf, type WriteId } from '../../../model/write-id.ts'
+import { type IdRefusal, idRefusalOf, type WriteId } from '../../../model/write-id.ts'
 import type { FeatureGate } from '../feature-gate.ts'
+
+/** Gives the agent's sender, after replacing it if it is the one that was fenced off. */
+type SenderSource = (fencedOff?: WriteSender) => WriteSender
 
 export class IdentifiedWrites {
   readonly #host: Pick<Host, 'random'>
   readonly #features: Pick<FeatureGate, 'lacking'>
   #sender: WriteSender | undefined
+  #senderId: string | undefined
+  #onSender: ((id: string) => void) | undefined
 
   constructor(host: Pick<Host, 'random'>, features: Pick<FeatureGate, 'lacking'>) {
     this.#host = host
@@ -33,8 +38,27 @@ export class IdentifiedWrites {
   }
 
   begin(): IdentifiedWrite {
-    this.#sender ??= new WriteSender(uuid(this.#host.random))
-    return new IdentifiedWrite(this.#sender)
+    return new IdentifiedWrite(this.#senderOtherThan)
+  }
+
+  /** Whether no write of this process can still be on its way. */
+  get isSettled(): boolean {
+    return this.#sender?.isSettled ?? true
+  }
+
+  /** Reports the ID of the present sender, if there is one, and of each later one. */
+  watchSender(listener: (id: string) => void): void {
+    this.#onSender = listener
+    if (this.#senderId !== undefined) listener(this.#senderId)
+  }
+
+  readonly #senderOtherThan: SenderSource = (fencedOff) => {
+    if (this.#sender === undefined || this.#sender === fencedOff) {
+      this.#senderId = uuid(this.#host.random)
+      this.#sender = new WriteSender(this.#senderId)
+      this.#onSender?.(this.#senderId)
+    }
+    return this.#sender
   }
 }
 
@@ -42,15 +66,17 @@ export class IdentifiedWrites {
 export class IdentifiedWrite {
   /** The error of the first copy whose outcome is unknown. Until the leader has answered, no other may replace it. */
   doubt: unknown
-  readonly #sender: WriteSender
-  readonly #open: OpenWrite
+  readonly #senderOtherThan: SenderSource
+  #sender: WriteSender
+  #open: OpenWrite
   /** That of the latest attempt. */
   #id: WriteId | undefined
   #isUnderstood = true
 
-  constructor(sender: WriteSender) {
-    this.#sender = sender
-    this.#open = sender.begin()
+  constructor(senderOtherThan: SenderSource) {
+    this.#senderOtherThan = senderOtherThan
+    this.#sender = senderOtherThan()
+    this.#open = this.#sender.begin()
   }
 
   /** @returns undefined once a server has turned out to lack the feature */
@@ -71,7 +97,7 @@ export class IdentifiedWrite {
         this.#isUnderstood = false
         return this.doubt === undefined ? 'outdated-id' : 'unrecognizable'
       case 'outdated-id':
-        return this.#sender.onRefused(this.#open, idRefusalOf(messageOf(error))!, now) ? failure : 'unrecognizable'
+        return this.#onRefused(idRefusalOf(messageOf(error))!, now) ? failure : 'unrecognizable'
       default:
         return failure
     }
@@ -85,5 +111,17 @@ export class IdentifiedWrite {
 
   end(): void {
     this.#sender.end(this.#open)
+  }
+
+  /** @returns whether the write can be sent again */
+  #onRefused(refusal: IdRefusal, now: Instant): boolean {
+    if (!this.#sender.wasFencedOff(this.#open, this.#id!, refusal))
+      return this.#sender.onRefused(this.#open, refusal, now)
+    // An agent with a copy of this data directory has taken this process for its predecessor (earlier-senders.ts).
+    this.end()
+    this.#sender = this.#senderOtherThan(this.#sender)
+    this.#open = this.#sender.begin()
+    // Under the new sender, the leader would not recognize an earlier copy.
+    return this.doubt === undefined
   }
 }
