@@ -162,7 +162,7 @@ for (const [primaryKind, secondaryKind] of PAIRS) {
       const { SecretID } = await primary.must<Token>('PUT', '/v1/acl/token', { Policies: [{ Name: 'third' }] })
       for (const at of [secondary, third]) {
         await all.until(`the token works, ${at.name}`, async () => (await write(at, SecretID)) === 200)
-        // Once Consul has replicated any policy, it ignores those that it has only cached.
+        // Once Consul has replicated any policy, it may deny a token whose own policy has not arrived.
         if (at.kind === 'ours') continue
         await all.until(`${at.name} has the policy`, async () => {
           return (await at.must<{ Name: string }[]>('GET', '/v1/acl/policies')).some(({ Name }) => Name === 'third')
