@@ -3,7 +3,6 @@
  * (docs/internals/exactly-once.md#after-a-crash). The kernel goes on sending them for minutes after a crash, and a
  * paused server runs them when it resumes.
  */
-import { Buffer } from 'node:buffer'
 import { messageOf } from '../../../base/message-of.ts'
 import { type BackoffPolicy, backoffMs } from '../../../base/time/backoff.ts'
 import { finalWriteId } from '../../../core/retry/sender.ts'
