@@ -239,9 +239,9 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     stopping.abort()
   }
   function opened(): void {
-    local.start()
     // A late write may have changed this node in the catalog before its fence.
-    void earlierSenders?.fenceAll().then((hasFenced) => hasFenced && local.readmitted())
+    void earlierSenders?.fenceAll(local.readmitted)
+    local.start()
   }
   return { backend, cache, leafCerts, local, opened, leave, rejectRequests }
 }

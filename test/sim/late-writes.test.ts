@@ -48,6 +48,21 @@ test('an instance stays in DNS, although the agent crashed twice after it had se
     assert.equal(await dc.lookUp('web.service.consul'), 1)
   }))
 
+test('an agent whose token was deleted fences off all earlier processes before its first write', () =>
+  inDatacenter(1, async (dc) => {
+    const agent = '00000000-0000-4000-8000-00000000dead'
+    const at = dc.add('revoked', { acl: { enabled: true, default_policy: 'deny', tokens: { agent } } })
+    const earlier = ['1', '2'].map((digit) => digit.repeat(36))
+    await at.disk.smallFiles.writeFile(SENDERS_FILE, Buffer.from(earlier.join('\n')))
+    const cut = { from: [at], to: dc.servers, port: 8300, rejects: true }
+    dc.network.faults.add(cut)
+    await at.start()
+    await dc.sleep(30_000)
+    dc.network.faults.delete(cut)
+    assert.equal(await dc.send('PUT /v1/kv/a', '', { at }), '200 true')
+    assert.doesNotMatch(Buffer.from((await sendersOf(at))!).toString(), new RegExp(earlier.join('|')))
+  }))
+
 test('an agent that stops with no write on its way leaves nothing to fence off', () =>
   inDatacenter(1, async (dc) => {
     await dc.sleep(5000)

@@ -99,10 +99,12 @@ class Attempts<M extends Method, Target extends { address: string }> {
     const { host, config } = this.#deps
     const [route, hold, write] = [this.#route, this.#hold, this.#write]
     try {
+      const fence = write && this.#deps.writes?.beforeWrite?.()
+      if (fence !== undefined) await fence
       for (;;) {
         const chosen = route.choose(hold)
         const target = chosen instanceof Promise ? await chosen : chosen
-        const hasWaited = ++this.#count > 1 || chosen !== target
+        const hasWaited = ++this.#count > 1 || chosen !== target || fence !== undefined
         const startedAt = hasWaited ? host.now() : hold.arrivedAt
         const args = hasWaited ? withRemainingWait(this.#args, startedAt - hold.arrivedAt, config) : this.#args
         const context = write === undefined ? this.#context : { ...this.#context, writeId: write.nextId() }

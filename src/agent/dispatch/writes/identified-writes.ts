@@ -20,6 +20,8 @@ import type { FeatureGate } from '../feature-gate.ts'
 type SenderSource = (fencedOff?: WriteSender) => WriteSender
 
 export class IdentifiedWrites {
+  /** Gives what a new write must wait for before it is sent (earlier-senders.ts). The promise never rejects. */
+  beforeWrite: (() => Promise<unknown> | undefined) | undefined
   readonly #host: Pick<Host, 'random'>
   readonly #features: Pick<FeatureGate, 'lacking'>
   #sender: WriteSender | undefined
