@@ -16,7 +16,9 @@ export interface QueryOptions {
   StaleIfError?: Nanos
   Filter?: string
   /** Present only in the requests of Consul's agents. */
-  AllowNotModifiedResponse?: false
+  AllowNotModifiedResponse?: boolean
+  /** A Proconsul extension between servers (agent/network/rpc/consul-cache.ts). */
+  NoLowerIndex?: boolean
 }
 
 export interface QueryMeta {

@@ -1,16 +1,6 @@
 /** The fields common to all read requests and replies (docs/internals/rpc.md). */
 import type { QuerySource } from '../../model/query.ts'
-import { bool, type Codec, int, optional, sparse, struct, text } from '../schema.ts'
-
-/** Reads as false whatever was sent, so that a Consul server never omits its result from a call that we forward. */
-const declined: Codec<false> = {
-  ...bool,
-  read(r) {
-    r.bool()
-    return false
-  },
-  zero: () => false,
-}
+import { bool, int, optional, sparse, struct, text } from '../schema.ts'
 
 export const QUERY_OPTIONS = {
   Token: text,
@@ -24,7 +14,8 @@ export const QUERY_OPTIONS = {
   MustRevalidate: bool,
   StaleIfError: int,
   Filter: text,
-  AllowNotModifiedResponse: optional(declined),
+  AllowNotModifiedResponse: optional(bool),
+  NoLowerIndex: sparse(bool),
 }
 
 export const TO_DATACENTER = { Datacenter: text }

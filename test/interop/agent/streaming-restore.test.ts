@@ -1,12 +1,15 @@
 /** A restore lowers indexes, and the views and the cache of Consul's client agent wake watchers only for a higher one. */
 import assert from 'node:assert/strict'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { connect } from '../../../src/api/index.ts'
+import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, missing, secured } from '../../support/secured.ts'
 
-test("a Consul client agent's blocking query returns when a restore removes an instance", {
+test("a Consul client agent's blocking query returns when a restore or a recovery removes an instance", {
   skip: missing('1.16.4'),
   timeout: 240_000,
 }, async (t) => {
@@ -44,4 +47,12 @@ test("a Consul client agent's blocking query returns when a restore removes an i
   await expectNext(['one'])
   await register('three')
   await expectNext(['one', 'three'])
+
+  await server.agent.kill()
+  const file = join(all.folder, 'saved.snap')
+  writeFileSync(file, saved)
+  assert.equal((await runCommand(['snapshot', 'restore', `-data-dir=${join(all.folder, 'new')}`, file])).code, 0)
+  await all.start({ kind: 'ours', name: 'server', server: true, home: 'new', after: server, lan: [client] })
+  await all.until('the client reaches the new leader', () => client.must<boolean>('PUT', '/v1/kv/a', ''))
+  for (const next of watches) await all.until('the recovered state', async () => (await next()).join() === 'one')
 })

@@ -26,12 +26,12 @@ import type { QueryOptions } from '../../../model/query.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
 import { type ResolvedToken, type ResolveToken, staticToken } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
+import { withIndexForConsulCache } from '../../network/rpc/consul-cache.ts'
 import type { DispatchMeters } from '../../telemetry/meters.ts'
 import { finishWork } from '../finish-work.ts'
 import { waitMsOf } from '../servers/hold.ts'
 import { timed } from '../timed.ts'
 import { BlockingQueries } from './blocking-queries.ts'
-import { withIndexForConsulCache } from './consul-cache.ts'
 import type { Freshness } from './freshness.ts'
 import type { Wait } from './waiting-read.ts'
 
@@ -197,7 +197,7 @@ export class LocalReads {
           // The wait may have outlasted the lease, as it does when the process is paused.
           if (!options.AllowStale && freshness.needsQuorum({})) await this.#verifyLeader()
           countLookup?.(args, found)
-          const result = withIndexForConsulCache(found, options, this.#reads.restoredAt())
+          const result = withIndexForConsulCache(found, options, store)
           return freshness.withMeta<M>(result, options, wait.read?.resultAge)
         }
         // A restore or a changed policy ends the wait of all reads with the token at once.

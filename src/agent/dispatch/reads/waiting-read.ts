@@ -4,7 +4,7 @@ import type { Index, Instant, Nanos } from '../../../base/text/units.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { OUTDATED_INDEX_WAIT_MS, type QueryMeta } from '../../../model/query.ts'
+import { OUTDATED_INDEX_WAIT_MS, type QueryMeta, type QueryOptions } from '../../../model/query.ts'
 import type { CancelSignal } from '../../../model/rpc.ts'
 import type { ResolvedToken } from '../../acl/resolved-token.ts'
 
@@ -108,9 +108,11 @@ export class WaitingRead {
   /** Blocks beyond a result. The wait is short if the read arrived after a restore with an index from before it. */
   blockAfter(index: Index): void {
     this.block()
-    const { host, restoredAt } = this.#deps
+    const { host, store, restoredAt } = this.#deps
     const { minIndex, until } = this.#wait
-    if (this.#state !== 'blocked' || minIndex <= index || minIndex >= (restoredAt() ?? 0) || until === undefined) return
+    if (this.#state !== 'blocked' || minIndex <= index || until === undefined) return
+    const replacedAt = (this.args as QueryOptions).NoLowerIndex ? store.lastRestore?.at : restoredAt()
+    if (minIndex >= (replacedAt ?? 0)) return
     this.#state = 'shortened'
     this.#cancelTimer?.()
     this.#wakeAt(Math.min(until, host.now() + OUTDATED_INDEX_WAIT_MS))

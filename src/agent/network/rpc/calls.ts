@@ -36,6 +36,7 @@ import {
 } from '../../../wire/rpc/rpc.ts'
 import type { PortMeters } from '../../telemetry/meters.ts'
 import { ARGUMENT_SIZE, argumentBytesMax, argumentSizeAdvice } from './argument-limits.ts'
+import { recognizeConsulCache } from './consul-cache.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { ARGUMENT_VALUES, ArgumentsTooLarge, type LargeWrites, readArguments } from './read-arguments.ts'
 import { encodeIfSmall, type ReplyEncoder } from './reply-encoder.ts'
@@ -264,6 +265,7 @@ export class CallServer implements DuplexHandler {
   /** Responds synchronously if possible, so that a fast read allocates no promise. */
   #perform(header: CallHeader, codec: MethodCodec<Method>, args: Args<Method>): void {
     const method = header.ServiceMethod as Method
+    recognizeConsulCache(args as QueryOptions)
     const { Token = '', MinQueryIndex } = args as QueryOptions
     const activity = this.#activity!
     startActivity(activity)

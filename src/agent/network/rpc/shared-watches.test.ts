@@ -49,6 +49,16 @@ test('identical queries share one RPC, and those that joined it get a result tha
   assert.deepEqual([rpcs.length, timers.size], [2, 0])
 })
 
+test("the further read for Consul's caches carries their index, and hardly waits", async () => {
+  const { rpcs, watch } = setUp()
+  const [first, second] = [watch({ NoLowerIndex: true }), watch({ NoLowerIndex: true })]
+  rpcs[0]!.resolve({ Index: 9 })
+  await first
+  assert.deepEqual(rpcs[1]!.args, { MinQueryIndex: 5, MaxQueryTime: SECOND / 1000, NoLowerIndex: true })
+  rpcs[1]!.resolve({ Index: 9 })
+  assert.equal((await second).Index, 9)
+})
+
 test('queries with another token, index, mode or server are not shared', () => {
   const { rpcs, watch } = setUp()
   for (const args of [{}, { Token: 't' }, { MinQueryIndex: 4 }, { AllowStale: true }]) void watch(args)

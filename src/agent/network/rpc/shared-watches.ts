@@ -139,7 +139,11 @@ class SharedWatch {
   }
 
   #read({ args, options }: Waiter, own: CallOptions = { timeoutMs: options.timeoutMs }): Promise<unknown> {
-    const current = { ...args, MinQueryIndex: 0, MaxQueryTime: 0 } as Args<Method>
+    // The server needs the caller's index to keep the reply's from falling below it.
+    const noWait = (args as QueryOptions).NoLowerIndex
+      ? { MaxQueryTime: NANOS_PER_MS }
+      : { MinQueryIndex: 0, MaxQueryTime: 0 }
+    const current = { ...args, ...noWait } as Args<Method>
     return this.#shared.pool.call(this.#address, this.#method, current, own)
   }
 

@@ -95,6 +95,11 @@ export class Feed implements ReaderOwner {
     return ofSnapshot + this.#log.bytes
   }
 
+  /** The index of the latest view. */
+  get index(): Index {
+    return this.#log.lastIndex
+  }
+
   /** Adds a reader that continues the view with this index. @returns false if the changes since are not known */
   resume(reader: Reader, index: Index): boolean {
     const link = this.#log.resumeAt(index)

@@ -40,6 +40,8 @@ export interface Access {
   authorizer: Authorizer
   /** The least index of a snapshot, so that blocking queries return after a restore or a change of the permissions. */
   since: Index
+  /** The subscriber is an agent of Consul, whose blocking queries do not return for a lower index. */
+  ignoresLowerIndex?: boolean
   /** The permissions have been the same since this index. Without it, no view is resumed. */
   unchangedSince?: Index | undefined
 }
@@ -141,7 +143,9 @@ export class Publisher {
     try {
       if (!this.#mayResume(access, index) || !feed.resume(reader, index)) {
         if (index > 0) subscriber.sendShared(NEW_SNAPSHOT)
-        feed.load(reader, access.since)
+        // The servers may have been recovered from the snapshot that this one has loaded at startup.
+        const loadedAt = access.ignoresLowerIndex && feed.index < index ? this.#store.lastRestore?.at : undefined
+        feed.load(reader, Math.max(access.since, loadedAt ?? 0))
       }
     } finally {
       if (feed.readers.size === 0) this.#drop(feed)

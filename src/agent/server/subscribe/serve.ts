@@ -212,7 +212,12 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     if (replica.stalled() !== undefined) throw BEHIND
     const subscriber = new Subscriber(call, scheduler, reportLimit)
     const since = Math.max(aclChanges.get(token) ?? 0, restoredAt() ?? 0)
-    const access = { authorizer: resolved.authorizer, since, unchangedSince: unchangedSince(resolved, store) }
+    const access = {
+      authorizer: resolved.authorizer,
+      since,
+      ignoresLowerIndex: !request.WatchID,
+      unchangedSince: unchangedSince(resolved, store),
+    }
     const unsubscribe = source.subscribe(access, subscriber, clientIndex)
     const stopWatchingToken = guardPermissions(resolved, subscriber, {
       scheduler,
