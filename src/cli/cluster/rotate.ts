@@ -89,7 +89,7 @@ interface Options {
   timeoutMs: Millis
 }
 
-async function follow(io: Io, enrollment: Enrollment, { kind, force, timeoutMs }: Options): Promise<number> {
+export async function follow(io: Io, enrollment: Enrollment, { kind, force, timeoutMs }: Options): Promise<number> {
   let last: RotationProgress | undefined
   let skipped: RotationProgress | undefined
   let progressedAt = performance.now()
@@ -110,6 +110,7 @@ async function follow(io: Io, enrollment: Enrollment, { kind, force, timeoutMs }
     const isNewStep = next.Version !== last?.Version
     if (isNewStep) skipped = request.Force ? last : undefined
     if (isNewStep && skipped !== undefined) printLagging(io.out, io, 'Continuing without', skipped)
+    if (last !== undefined) for (const step of missedSteps(kind, last, next)) io.out(`==> ${STEPS[step]}`)
     if (isNewStep) announce(io, next, last === undefined)
     if (isNewStep || next.LaggingCount < (last?.LaggingCount ?? 0)) progressedAt = performance.now()
     else if (isOverdue && next.Step !== 'idle') return giveUp(io, next, kind)
@@ -122,6 +123,13 @@ async function follow(io: Io, enrollment: Enrollment, { kind, force, timeoutMs }
     const names = next.Lagging.slice(0, NAMES_SHOWN).map(({ Node }) => Node)
     io.out(listed(io, `    Waiting for ${someOf(names, next.LaggingCount)}`))
   }
+}
+
+/** The steps between two responses. A request can take a step and lose its response, and its retry takes the next. */
+function missedSteps(kind: RotationKind, last: RotationProgress, next: RotationProgress): RotationStep[] {
+  const steps: RotationStep[] = [`${kind}-add`, `${kind}-use`, `${kind}-retire`]
+  const from = steps.indexOf(last.Step as RotationStep) + 1
+  return steps.slice(from, from + Math.max(0, next.Version - last.Version - 1))
 }
 
 function announce(io: Io, { Step, Agents, Unenrolled, Removed }: RotationProgress, isFirst: boolean): void {
