@@ -63,6 +63,7 @@ export class ClusterChoice {
     this.#save({ ClusterID, DataID: parseId(server.tags[DATA_TAG]) || this.#identity.DataID })
     const addresses = this.#serverAddresses.add(addressText(targetOfMember(server)))
     dropOldest(addresses, SERVER_ADDRESSES_MAX)
+    this.#options.sightings.onOwnServer(server)
   }
 
   /**

@@ -4,7 +4,7 @@ import { setNewest } from '../../base/data/recent.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { NamedTarget } from './reconnector.ts'
-import { type Roster, targetOfMember } from './roster.ts'
+import { type Roster, type SerfMember, targetOfMember } from './roster.ts'
 
 const CLUSTERS_MAX = 16
 /** The time in which client agents follow a rebuilt cluster, which is not worth a warning. */
@@ -45,7 +45,7 @@ export class Sightings {
   }
 
   add(clusterId: string, agent: NamedTarget): void {
-    const { list, roster, ownId } = this.#options
+    const { list, roster } = this.#options
     const { timers } = list
     const sighting = this.#byId.get(clusterId) ?? { clusterId, agent, isRival: false, quietUntil: timers.now }
     sighting.agent = agent
@@ -54,11 +54,19 @@ export class Sightings {
     sighting.quietUntil = timers.now + REPORT_INTERVAL_MS
     timers.after(REPORT_DELAY_MS, () => this.#confirm(sighting))
     // The acks also expel the servers that have been rebuilt under their names.
-    for (const server of roster.servers().filter(({ status }) => status !== 'left')) {
-      list.ping(targetOfMember(server), (_, theirs) => {
-        if (theirs === ownId() && theirs !== clusterId) sighting.isRival = true
-      })
-    }
+    for (const server of roster.servers().filter(({ status }) => status !== 'left')) this.#testRival(sighting, server)
+  }
+
+  /** An agent that has just started can hear of another cluster before it knows any of its own servers. */
+  onOwnServer(server: SerfMember): void {
+    for (const sighting of this.all()) if (!sighting.isRival) this.#testRival(sighting, server)
+  }
+
+  #testRival(sighting: Sighting, server: SerfMember): void {
+    const { list, ownId } = this.#options
+    list.ping(targetOfMember(server), (_, theirs) => {
+      if (theirs === ownId() && theirs !== sighting.clusterId) sighting.isRival = true
+    })
   }
 
   #confirm({ clusterId, agent }: Sighting): void {
