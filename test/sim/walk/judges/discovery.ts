@@ -121,8 +121,10 @@ class Answers {
       if (service !== this.#service || shown.includes(key) || !isCertain || !isDue(key) || !areOnOneSide) continue
       const since = this.#missingSince.get(key) ?? askedAt
       missingSince.set(key, since)
+      // Without an earlier answer, an agent depends on the catalog, which only a leader can correct.
+      const correctableAt = this.#informed.has(at.process!) ? since : Math.max(since, deadlines.availableAt)
       if (cutOf(at) === undefined) report('lost-instance', 'lacks', key)
-      else if (askedAt - since > BOUNDS_MS.refutation) report('lost-in-partition', 'lacks', key)
+      else if (askedAt - correctableAt > BOUNDS_MS.refutation) report('lost-in-partition', 'lacks', key)
     }
     this.#missingSince = missingSince
   }
