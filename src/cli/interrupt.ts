@@ -1,9 +1,12 @@
 /** Lets a command clean up when it is interrupted by a signal. */
+import { setTimeout as delay } from 'node:timers/promises'
 import { inheritance } from '../host/process/inheritance.ts'
 import { onSignals, STOP_SIGNALS } from '../host/process/platform/signals.ts'
 
 /** After a hangup, nobody is left to interrupt a cleanup that waits for an unreachable agent. */
 const HANGUP_CLEANUP_MS_MAX = 15_000
+/** How long after a child's end a signal to the whole process group may reach this process's handler. */
+const GROUP_SIGNAL_MS = 250
 /** What a shell reports for a process that SIGHUP has ended. */
 export const HANGUP_EXIT_CODE = 129
 
@@ -48,4 +51,14 @@ export function aborted(signal: AbortSignal): Promise<void> {
     if (signal.aborted) resolve()
     else signal.addEventListener('abort', () => resolve(), { once: true })
   })
+}
+
+/**
+ * Ctrl-C signals a command and its child together, and the child's end can be noticed first. So if such a signal has
+ * ended the child, this waits a moment for the command's own.
+ * @param childSignal the signal that has ended the child, if any
+ */
+export async function awaitGroupSignal(childSignal: string | null, shutdown: AbortSignal): Promise<void> {
+  if (STOP_SIGNALS.some((signal) => signal === childSignal))
+    await delay(GROUP_SIGNAL_MS, undefined, { signal: shutdown }).catch(() => {})
 }

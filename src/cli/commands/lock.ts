@@ -14,7 +14,7 @@ import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, durationFlag, intFlag, stringFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
-import { aborted, HANGUP_EXIT_CODE, interruptible } from '../interrupt.ts'
+import { aborted, awaitGroupSignal, HANGUP_EXIT_CODE, interruptible } from '../interrupt.ts'
 import { joinPath, makeLock } from '../locking.ts'
 
 const MONITOR_RETRY = 3
@@ -204,7 +204,10 @@ async function superviseJob(io: Io, child: Child, { held, job, shutdown, logVerb
   const reportFailure = (failure: string) => io.err(`Error running handler: ${failure}`)
   job.child = child
   const first = await Promise.race([
-    child.exited.then((status) => ({ kind: 'ended' as const, status })),
+    child.exited.then(async (status) => {
+      await awaitGroupSignal(status.signal, shutdown)
+      return { kind: 'ended' as const, status }
+    }),
     aborted(held.lost).then(() => ({ kind: 'lost' as const })),
     aborted(shutdown).then(() => ({ kind: 'shutdown' as const })),
   ])

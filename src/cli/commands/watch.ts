@@ -13,7 +13,7 @@ import { withAgent } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
 import { boolFlag, namedFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
-import { aborted, interruptible } from '../interrupt.ts'
+import { aborted, awaitGroupSignal, interruptible } from '../interrupt.ts'
 
 const INDENT = '    '
 
@@ -132,7 +132,9 @@ async function watch(
       try {
         const env = { ...io.env, CONSUL_INDEX: index }
         handler = startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })
-        const failure = exitError(await (await handler).exited)
+        const status = await (await handler).exited
+        await awaitGroupSignal(status.signal, shutdown)
+        const failure = exitError(status)
         if (failure !== undefined && !stop.signal.aborted) fail(`Error executing handler: ${failure}`)
       } catch (error) {
         fail(`Error starting handler: ${messageOf(error)}`)
