@@ -3,10 +3,8 @@ import { test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
 import { Roster, type RosterOptions } from './roster.ts'
 
-test('the servers, and the members of a name, are those that a scan finds', () => {
-  const random = seededRandom(1)
-  const names = ['a', 'A', 'b', 'web', 'Web', 'WEB']
-  const roster = new Roster({
+function makeRoster(): Roster {
+  return new Roster({
     self: 'self',
     timers: { now: 0, after: (_: number, run: () => void) => run },
     clock: { isPlausible: () => true, witness() {} },
@@ -17,6 +15,12 @@ test('the servers, and the members of a name, are those that a scan finds', () =
     notify() {},
     warn() {},
   } as unknown as RosterOptions)
+}
+
+test('the servers, and the members of a name, are those that a scan finds', () => {
+  const random = seededRandom(1)
+  const names = ['a', 'A', 'b', 'web', 'Web', 'WEB']
+  const roster = makeRoster()
   const sorted = (members: { name: string }[]) => members.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   let removals = 0
   for (let LTime = 1; LTime < 2000; LTime++) {
@@ -42,4 +46,20 @@ test('the servers, and the members of a name, are those that a scan finds', () =
     )
   }
   assert.ok(removals > 10)
+})
+
+test('a forced leave frees the name of a failed member, also if the refutation of its successor arrives first', () => {
+  function after(...intents: ['joinIntent' | 'leaveIntent', number][]) {
+    const roster = makeRoster()
+    const node = { name: 'a', address: { host: '10.0.0.1', port: 1 }, meta: Uint8Array.of(1) } as never
+    roster.nodeJoined(node)
+    roster.joinIntent({ LTime: 5, Node: 'a' })
+    roster.nodeLeft(node)
+    for (const [kind, LTime] of intents) roster[kind]({ LTime, Node: 'a', Prune: false })
+    return { status: roster.get('a')!.status, ...roster.times() }
+  }
+  const expected = { status: 'left', StatusLTimes: { a: 8 }, LeftMembers: [] }
+  assert.deepEqual(after(['leaveIntent', 7], ['joinIntent', 8]), expected)
+  assert.deepEqual(after(['joinIntent', 8], ['leaveIntent', 7]), expected)
+  assert.equal(after(['joinIntent', 8], ['leaveIntent', 4]).status, 'failed', 'a leave from before its last join')
 })

@@ -33,6 +33,8 @@ export interface SerfMember {
 
 interface Entry extends SerfMember {
   statusTime: number
+  /** Its `statusTime` when it failed. */
+  failedAtTime?: number
   goneSince: Instant
   /** True if the member left but has since sent a join intent, and memberlist has not reported it alive yet. */
   returning: boolean
@@ -197,6 +199,7 @@ export class Roster {
     }
     // It still counts as failed, since the announcement may be from before a restart, and a leave deregisters the node.
     if (status === 'alive' && node.state === 'left') entry.missedLeaveIntent = true
+    if (status === 'alive') entry.failedAtTime = entry.statusTime
     this.#depart(entry, status === 'leaving' ? 'left' : 'failed')
     this.#options.notify(status === 'leaving' ? 'leave' : 'failed', entry, '')
   }
@@ -247,9 +250,11 @@ export class Roster {
       if (LTime >= entry.statusTime) this.#options.refute()
       return false
     }
-    if (LTime <= entry.statusTime) return false
-    entry.statusTime = LTime
-    entry.returning = false
+    // The successor of a failed member refutes the forced leave that frees its name, and that can overtake the leave.
+    const isOvertaken = entry.status === 'failed' && LTime > (entry.failedAtTime ?? LTime) && LTime < entry.statusTime
+    if (LTime <= entry.statusTime && !isOvertaken) return false
+    entry.statusTime = Math.max(entry.statusTime, LTime)
+    entry.returning = isOvertaken
     switch (entry.status) {
       case 'alive':
         this.#markLeaving(entry)
@@ -262,7 +267,7 @@ export class Roster {
       case 'left':
         break
     }
-    if (Prune) this.#prune(entry)
+    if (Prune && !isOvertaken) this.#prune(entry)
     return true
   }
 
