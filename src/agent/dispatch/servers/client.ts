@@ -63,6 +63,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
   const leaderRoute = new LeaderRoute({ host, datacenter: config.datacenter, pool })
   const quorumAt = () => router.monitor.evidence(config.datacenter).quorumAt
+  const hasLiveServer = () => router.responsive(config.datacenter).some(({ failed }) => !failed)
   let stopped = false
   let { rpcClientTimeout } = config
   deps.onReload((reloaded) => {
@@ -143,7 +144,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         if (isLost || isRetryable || isServerOverloaded(error)) router.failed(server)
         if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
-        if (server.failed && tries >= servers.length && failure === 'unsent')
+        // One that has returned during this attempt is waited for like any other.
+        if (server.failed && tries >= servers.length && failure === 'unsent' && !hasLiveServer())
           throw new ConsulError('no-servers', undefined, { cause: error })
         // The lack of a leader tells the caller more than a server that is down.
         const hasBetterError = isNoLeader(reported) && isLost && isRetryable

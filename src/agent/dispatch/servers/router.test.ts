@@ -8,7 +8,7 @@ import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import { type SimMember, Simulation } from '../../../core/gossip/simulation.suite.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { PoolName } from '../../network/gossip/pool.ts'
-import { ConnectionLost } from '../../network/rpc/pool.ts'
+import { ConnectionLost, makePool } from '../../network/rpc/pool.ts'
 import { type RouterDeps, runRouter } from './router.ts'
 
 type Fault = (sim: Simulation, server: SimMember, observer: SimMember) => void
@@ -62,6 +62,31 @@ test('a leaving server keeps its connection, although its leave intent was lost'
   assert.deepEqual(dropped('wan', 'dc2', leaveWithoutIntent), [])
 })
 
+test('a call that waits for a dial from a partition gets the result of a new dial when the server returns', async () => {
+  const sim = new Simulation({ seed: 1 })
+  const client = sim.add('client')
+  sim.join(sim.add('server', { role: 'consul', build: '1.16.4', port: '8300', vsn: '2', dc: 'dc1' }), client)
+  sim.run(1000)
+  let dials = 0
+  const dial = () => (++dials === 1 ? new Promise(() => {}) : Promise.reject(new Error('the second dial')))
+  const host = { now: () => 0, wake: () => () => {}, soon() {}, random: seededRandom(1), dial }
+  const pool = makePool(host as unknown as Parameters<typeof makePool>[0])
+  const listeners: ((event: string, member: SerfMember) => void)[] = []
+  const router = runRouter({
+    host,
+    pools: { onMember: (name: PoolName, run: (typeof listeners)[number]) => name === 'lan' && listeners.push(run) },
+    area: 'lan',
+    datacenter: 'dc1',
+    pool,
+    log: silentLog,
+  } as unknown as RouterDeps)
+  const call = pool.call('10.0.0.1:8300', 'Status.Leader', {})
+  for (const event of ['update', 'join']) for (const run of listeners) run(event, client.serf.member('server')!)
+  assert.equal(dials, 2)
+  await assert.rejects(call, /the second dial/)
+  router.stop()
+})
+
 test('a write goes to a server that gossip has marked as failed only if that responds within a second', async () => {
   const server = { name: 's', address: 's:1', datacenter: 'dc1', failed: true } as ServerInfo
   const responses = {
@@ -103,7 +128,7 @@ test('after a change of cluster, calls wait until the router lists a server, whi
     },
     area: 'lan',
     datacenter: 'dc1',
-    pool: { onSuspect() {}, onOldWatch() {}, drop() {} },
+    pool: { onSuspect() {}, onOldWatch() {}, drop() {}, repeatDial() {} },
     log: silentLog,
   } as unknown as RouterDeps)
   assert.equal(router.rejoin.joining(), undefined)

@@ -104,7 +104,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     driven.send({ kind: 'member', event, member: addressed(member) })
     driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.upCount ?? 0 })
   })
-  dropFailedServers({ pools, pool, datacenter }, addressed)
+  followServers({ pools, pool, datacenter }, addressed)
 
   function of(wanted: string): readonly ServerInfo[] {
     const known = servers.of(wanted)
@@ -205,8 +205,11 @@ async function requireResponse(host: RouterDeps['host'], probe: Promise<ProbeRes
   await hold.ended()
 }
 
-/** Closes the connections to each server that fails, or turns out to be of another cluster. */
-function dropFailedServers(
+/**
+ * Closes the connections to each server that fails, or turns out to be of another cluster, and repeats a pending dial
+ * to one that returns.
+ */
+function followServers(
   { pools, pool, datacenter }: Pick<RouterDeps, 'pools' | 'pool' | 'datacenter'>,
   addressed: GatewayRouting['addressed'],
 ): void {
@@ -214,10 +217,13 @@ function dropFailedServers(
     pools.onMember(each, (event, member) => {
       // A server that is leaving responds to its calls before it exits.
       const hasFailed = event === 'failed' && !member.missedLeaveIntent
-      if (!hasFailed && member.foreign === undefined) return
+      const isLost = hasFailed || member.foreign !== undefined
+      if (!isLost && event !== 'join') return
       const server = serverInfo(addressed(member))
       // This datacenter's servers are judged by the LAN alone: their WAN ports may be blocked.
-      if (server !== undefined && (each === 'lan' || server.datacenter !== datacenter)) pool.drop(server.address)
+      if (server === undefined || (each === 'wan' && server.datacenter === datacenter)) return
+      if (isLost) pool.drop(server.address)
+      else pool.repeatDial(server.address)
     })
   }
 }

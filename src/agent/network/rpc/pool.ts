@@ -90,6 +90,11 @@ export interface Pool extends ServerConnections {
    * silent.
    */
   redial(address: string): void
+  /**
+   * Call when a server has become reachable. A dial that began before is repeated, since TCP may wait several seconds
+   * with its next attempt.
+   */
+  repeatDial(address: string): void
   /** The state of the connection to a server; undefined if there is none. */
   link(address: string): Link | undefined
   /** Whether the server is suspect, or has not been heard since a connection to it timed out. */
@@ -223,6 +228,10 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
     redial(address) {
       const connection = connections.get(address)
       if (connection?.link().isSuspect) void redial(connection)
+    },
+    repeatDial(address) {
+      const connection = connections.get(address)
+      if (connection !== undefined && connection.mux === undefined) void dial(connection)
     },
     watchedAt: (address) => connections.get(address)?.watchedAt(),
     evict: (address) => connections.get(address)?.evict(),
