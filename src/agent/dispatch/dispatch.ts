@@ -55,7 +55,7 @@ export interface DispatchDeps extends LocalWritesDeps {
   /** Connections to the other servers of this datacenter. */
   pool: Pick<Pool, 'call' | 'evict'>
   /** Absent where servers do not call each other. */
-  condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff'>
+  condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff' | 'expectsLeader'>
   callRemote: Forwarding['callRemote']
   writes?: Forwarding['writes']
   /** Absent where all servers run this version. */
@@ -207,7 +207,8 @@ export class Dispatch implements Caller {
   }
 
   /**
-   * On a server that has not caught up: forwards the read if a leader is found soon, and serves it locally otherwise.
+   * On a server that has not caught up: forwards the read if a leader is found soon, and serves it locally if none is
+   * expected.
    */
   async #forwardStaleRead<M extends Method>(
     method: M,
@@ -215,7 +216,7 @@ export class Dispatch implements Caller {
     context: CallContext,
     runLocal: RunLocal<M>,
   ): Promise<Reply<M>> {
-    const { config, replica } = this.#deps
+    const { config, replica, condition } = this.#deps
     // A bug is likely to stall every server, so that no leader will come.
     const stall = replica.stalled()
     const holdMs =
@@ -224,6 +225,8 @@ export class Dispatch implements Caller {
       return await this.#leader.call(method, args, { ...context, isRemote: false }, runLocal, holdMs)
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
+      // The snapshot may be hours old, and an election takes only seconds.
+      if (stall === undefined && condition?.expectsLeader()) throw error
       this.#freshness.serveWithoutLeader(true)
       return runLocal(args, context)
     }

@@ -33,6 +33,8 @@ const UNREACHABLE_MS: Millis = 6_000
 const BROKEN_CONNECTION_MS: Millis = 20_000
 /** A server that has just started is expected to lack a leader, and to lag. */
 const STARTUP_MS: Millis = 10_000
+/** Enough for two rounds of an election at the default timing. */
+const ELECTION_MS: Millis = 20_000
 const NEVER = Number.NEGATIVE_INFINITY
 
 const WARNINGS = {
@@ -89,6 +91,8 @@ export class Condition {
   #followsSince: Instant
   /** When a connection to the present leader last went silent on an otherwise good path. */
   #brokenAt: Instant = NEVER
+  /** Since when a majority of the voters has been responding. */
+  #majoritySince: Instant | undefined
   #openProbe: OpenProbe | undefined
   #warned: (keyof typeof WARNINGS)[] = []
 
@@ -118,6 +122,11 @@ export class Condition {
   /** The last time at which this server knew a leader with a quorum, and could forward calls to it. */
   quorumAt(): Instant {
     return Math.min(this.#deps.replica.quorumAt() ?? NEVER, this.#leaderReachedAt())
+  }
+
+  /** Whether a majority of the voters has only recently begun to respond, as after a restart of all servers. */
+  expectsLeader(): boolean {
+    return this.#deps.host.now() < (this.#majoritySince ?? NEVER) + ELECTION_MS
   }
 
   /** @throws ConsulError if this server is stalled, so that Consul's autopilot finds it unhealthy too */
@@ -205,6 +214,7 @@ export class Condition {
     const since = host.now() - 2 * stepMs
     const replies = others.flatMap(({ address }) => this.#replies.get(address) ?? []).filter(({ at }) => at > since)
     const isInMinority = others.length > 0 && replies.length + voters.length - others.length < majority(voters.length)
+    this.#majoritySince = isInMinority ? undefined : (this.#majoritySince ?? host.now())
     const wasCutOff = this.isCutOff
     const othersHaveLeader = replies.some(({ quorumAt }) => quorumAt > Math.max(since, lostAt + stepMs))
     const isStalledAlone =
