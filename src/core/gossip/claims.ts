@@ -274,6 +274,16 @@ export class Claims {
     this.markDead(node, claim)
   }
 
+  /**
+   * A peer's state lists the node as dead, which may be from an earlier partition. So this only raises a suspicion that
+   * the node can refute, unless it has long failed to.
+   */
+  deadAtPeer(claim: Pick<Dead, 'Node' | 'Incarnation'>): void {
+    const own = { ...claim, From: this.#list.options.name }
+    if (this.#list.nodes.get(claim.Node)?.suspicion?.timer.isOverdue) this.dead({ type: 'dead', ...own })
+    else this.suspect({ type: 'suspect', ...own })
+  }
+
   markDead(node: Node, claim: { Incarnation: number; From: string }, onSent?: () => void): void {
     const { Incarnation, From } = claim
     this.#clearSuspicion(node)

@@ -114,7 +114,7 @@ export interface MemberlistContext {
   broadcast(message: Alive | Suspect | Dead, done?: () => void): void
   /** Sends this node's current alive message. */
   introduceTo(node: Node): void
-  suspectNode(node: Node): void
+  onProbeFailed(node: Node): void
   /** See `Prober.confirm`. */
   confirmFailure(node: Node, done: (hasFailed: boolean) => void): void
   /** Starts probing and push/pull once another node is known. */

@@ -291,8 +291,14 @@ export class Memberlist implements MemberlistContext {
     }
   }
 
-  suspectNode(node: Node): void {
+  /** Nobody confirms a suspicion once the others have the node as dead, so a peer is asked whether that news was lost. */
+  onProbeFailed(node: Node): void {
     this.claims.suspect({ type: 'suspect', Incarnation: node.incarnation, Node: node.name, From: this.options.name })
+    const timer = node.suspicion?.timer
+    timer?.onProbeFailed(this.timers.now)
+    if (!timer?.isOverdue) return
+    const [peer] = this.nodes.pick(1, ({ name, state }) => name !== this.options.name && state === 'alive')
+    if (peer !== undefined) this.exchange(targetOf(peer))
   }
 
   confirmFailure(node: Node, done: (hasFailed: boolean) => void): void {

@@ -235,7 +235,7 @@ export class Prober {
       if (node.state === 'dead' || node.state === 'left') return
       awareness.add(nacksExpected > 0 ? Math.max(0, nacksExpected - nacks) : 1)
       this.#list.log('info', `memberlist: Suspect ${node.name} has failed, no acks received`)
-      this.#list.suspectNode(node)
+      this.#list.onProbeFailed(node)
     })
 
     const ping = this.#ping(node.name, seqNo)

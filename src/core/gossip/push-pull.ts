@@ -6,7 +6,7 @@ import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Claims } from './claims.ts'
 import type { Delegate, ExchangeDone, MemberlistContext } from './memberlist-context.ts'
-import { NODE_ALIVE, NODE_LEFT, NODE_SUSPECT, type NodeState, type PushPull } from './messages.ts'
+import { NODE_ALIVE, NODE_DEAD, NODE_LEFT, NODE_SUSPECT, type NodeState, type PushPull } from './messages.ts'
 import { type GossipTarget, OUR_VSN, sameAddress, targetOf, wireState } from './nodes.ts'
 
 /** Pool size above which the interval grows with the logarithm of the size. */
@@ -171,7 +171,7 @@ export class PushPullExchanger {
       if (slice.full(this.#list.nodes.get(Node) === undefined ? NEW_NODE_UNITS : 1)) yield
       if (node.State === NODE_ALIVE) this.#claims.alive({ type: 'alive', ...node, Node }, false)
       else if (node.State === NODE_LEFT) this.#claims.dead({ type: 'dead', Incarnation, Node, From: Node })
-      // A remote dead state only raises a suspicion, so that the node can still refute it.
+      else if (node.State === NODE_DEAD) this.#claims.deadAtPeer({ Incarnation, Node })
       else this.#claims.suspect({ type: 'suspect', Incarnation, Node, From: this.#list.options.name })
       if (node.State === NODE_ALIVE && this.#list.nodes.get(Node) === undefined) refused.add(Node)
     }

@@ -84,6 +84,8 @@ test('a member refutes a leave that only one node has heard of', () => {
   assertWholeWithin(1000)
 })
 
+const hasServer = ({ serf }: SimMember) => serf.roster.servers().some(({ status }) => status === 'alive')
+
 const PARTITIONS: Record<string, (index: number) => number> = {
   'the client agents together': (index) => Number(index >= 3),
   'each client agent alone': (index) => (index >= 3 ? index : 0),
@@ -96,7 +98,14 @@ for (const [name, groupOf] of Object.entries(PARTITIONS)) {
       for (const [index, member] of all.entries()) member.group = groupOf(index)
       sim.run(seconds * 1000)
       for (const member of all) member.group = 0
-      assert.ok(sim.run(2000, () => all.slice(0, 3).every((server) => view(server).alive!.length === 7)) >= 0)
+      const cutOff = new Set(all.slice(3).filter((client) => !hasServer(client)))
+      const serversHaveAll = () => {
+        // A client agent does this when it regains a server, since gossip may miss one of the others.
+        for (const client of cutOff)
+          if (hasServer(client) && cutOff.delete(client)) sim.inject(client, { kind: 'reconnect' })
+        return all.slice(0, 3).every((server) => view(server).alive!.length === 7)
+      }
+      assert.ok(sim.run(2000, serversHaveAll) >= 0)
       assertWholeWithin(5000)
     })
   }

@@ -24,6 +24,8 @@ export function suspicionTimeoutMs(confirmations: number, expected: number, minM
 
 /** An active suspicion. */
 export class Suspicion {
+  /** This node's own probe has failed at a time when a confirmed suspicion would have ended. */
+  isOverdue = false
   readonly #begin: Instant
   readonly #expected: number
   readonly #minMs: Millis
@@ -46,6 +48,10 @@ export class Suspicion {
     this.#confirmers.add(from)
     this.#confirmations += 1
     return true
+  }
+
+  onProbeFailed(now: Instant): void {
+    this.isOverdue = now >= this.#begin + this.#minMs
   }
 
   /** Whether it has fewer confirmations than expected. */
