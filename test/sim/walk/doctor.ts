@@ -15,7 +15,9 @@ const IS_TRUE: Partial<Record<string, (walk: Walk, finding: Finding, at: Agent) 
   'server-count': ({ model }) => model.reachable('server').length === 2,
   'server-down': namesOnlyAbsent,
   'failed-nodes': namesOnlyAbsent,
-  federation: ({ model }) => model.agents.some(({ role, isReachable }) => role === 'remote' && !isReachable),
+  federation: (walk, finding) =>
+    walk.model.agents.some(({ role, isReachable }) => role === 'remote' && !isReachable) ||
+    namesReplacedRemote(walk, finding),
   maintenance: (_walk, _finding, at) => at.isInMaintenance,
   notifications: (walk, { Summary }) => isReceiverDown(walk) && Summary.includes('status 503'),
   services: (walk, finding, at) =>
@@ -27,6 +29,15 @@ const IS_TRUE: Partial<Record<string, (walk: Walk, finding: Finding, at: Agent) 
 
 function namesNoHealthyService({ model }: Walk, { Summary }: Finding): boolean {
   return / instance of /.test(Summary) && !model.healthy().some(({ service }) => Summary.includes(` ${service} `))
+}
+
+/** Nothing links a server to a successor with another name, ID and address, so it stays a failed member of the WAN. */
+function namesReplacedRemote({ plan, model }: Walk, { Summary, Remedy }: Finding): boolean {
+  const changes = plan.actions.filter(([step, id]) => step === 'start' && id === 'w1').flat()
+  const hasMoved = changes.includes('new-address') || changes.includes('used-address')
+  const namesSuccessor = model.reachable('remote').some(({ name }) => Summary.includes(` ${name}.dc2`))
+  const isReplaced = hasMoved && changes.includes('new-name') && changes.includes('empty')
+  return isReplaced && !namesSuccessor && Remedy!.includes('force-leave -wan')
 }
 
 function namesOnlyAbsent({ model }: Walk, { Severity, Summary }: Finding): boolean {

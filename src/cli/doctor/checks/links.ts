@@ -213,7 +213,11 @@ function* gossipFindings(links: readonly Link[], Check: string): Iterable<Diagno
 
 export const gossipPorts: Check = (facts, explained) => gossipFindings(linksToMembers(facts, explained), 'gossip-port')
 
-export const wanGossipPorts: Check = (facts, explained) =>
-  gossipFindings(linksOf(facts, explained, 'wan'), 'federation')
+/** From here, a server that was replaced under another name, ID and address looks like one that is down. */
+export const wanGossipPorts: Check = function* (facts, explained) {
+  const links = linksOf(facts, explained, 'wan')
+  const removal = links.some(isDead) ? ' If a server is gone for good, run "consul force-leave -wan NAME".' : ''
+  for (const finding of gossipFindings(links, 'federation')) yield { ...finding, Remedy: finding.Remedy + removal }
+}
 
 export const dnsPort: Check = ({ closedDnsPort }) => (closedDnsPort === undefined ? [] : [closedDnsPort])
