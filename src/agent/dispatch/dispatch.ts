@@ -55,7 +55,7 @@ export interface DispatchDeps extends LocalWritesDeps {
   /** Connections to the other servers of this datacenter. */
   pool: Pick<Pool, 'call' | 'evict'>
   /** Absent where servers do not call each other. */
-  condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff' | 'expectsLeader'>
+  condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff' | 'onMajority' | 'expectsLeader'>
   callRemote: Forwarding['callRemote']
   writes?: Forwarding['writes']
   /** Absent where all servers run this version. */
@@ -84,6 +84,7 @@ export class Dispatch implements Caller {
     replica.onRole(({ leader }) => {
       if (leader !== null) this.#freshness.serveWithoutLeader(false)
     })
+    deps.condition?.onMajority(() => this.#freshness.serveWithoutLeader(false))
     this.#leader = makeLeaderCalls({ host, config, replica, pool, condition: deps.condition, writes: deps.writes })
     this.#meters = dispatchMeters(host.metrics)
     this.#reads = new LocalReads({
@@ -221,8 +222,10 @@ export class Dispatch implements Caller {
     const stall = replica.stalled()
     const holdMs =
       stall !== undefined && !stall.isUnknown && !stall.isPause ? 0 : Math.min(config.rpcHoldTimeout, STALE_HOLD_MS)
+    // A new leader of Consul serves other reads before it has applied its log, and this one would be among the first.
+    const request = replica.role().leader === null ? { ...args, AllowStale: false, RequireConsistent: true } : args
     try {
-      return await this.#leader.call(method, args, { ...context, isRemote: false }, runLocal, holdMs)
+      return await this.#leader.call(method, request, { ...context, isRemote: false }, runLocal, holdMs)
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
       // The snapshot may be hours old, and an election takes only seconds.

@@ -85,6 +85,7 @@ export class Condition {
   /** By address. */
   readonly #replies = new Map<string, PeerReply>()
   readonly #cutOffListeners: (() => void)[] = []
+  readonly #majorityListeners: (() => void)[] = []
   /** When this server last led, or heard from the leader's RPC port. */
   #reachedAt: Instant = NEVER
   /** When it learned of the present leader, or started. */
@@ -117,6 +118,11 @@ export class Condition {
 
   onCutOff(listener: () => void): void {
     this.#cutOffListeners.push(listener)
+  }
+
+  /** Reports that a majority of the voters has begun to respond. */
+  onMajority(listener: () => void): void {
+    this.#majorityListeners.push(listener)
   }
 
   /** The last time at which this server knew a leader with a quorum, and could forward calls to it. */
@@ -214,7 +220,7 @@ export class Condition {
     const since = host.now() - 2 * stepMs
     const replies = others.flatMap(({ address }) => this.#replies.get(address) ?? []).filter(({ at }) => at > since)
     const isInMinority = others.length > 0 && replies.length + voters.length - others.length < majority(voters.length)
-    this.#majoritySince = isInMinority ? undefined : (this.#majoritySince ?? host.now())
+    this.#noteMajority(!isInMinority)
     const wasCutOff = this.isCutOff
     const othersHaveLeader = replies.some(({ quorumAt }) => quorumAt > Math.max(since, lostAt + stepMs))
     const isStalledAlone =
@@ -223,6 +229,14 @@ export class Condition {
     this.isCutOff = isStalledAlone || (lostAt <= since && (isInMinority || othersHaveLeader))
     if (this.isCutOff && !wasCutOff) for (const listener of this.#cutOffListeners) listener()
     this.#logChanges(status)
+  }
+
+  #noteMajority(responds: boolean): void {
+    const isNew = responds && this.#majoritySince === undefined
+    if (!responds) this.#majoritySince = undefined
+    if (!isNew) return
+    this.#majoritySince = this.#deps.host.now()
+    for (const listener of this.#majorityListeners) listener()
   }
 
   /**
