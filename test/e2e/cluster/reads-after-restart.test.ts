@@ -66,7 +66,13 @@ suite('a restarted server', { timeout: 240_000 }, () => {
       assert.rejects(alone!.call('ConfigEntry.ListAll', { AllowStale: true }), NO_LEADER),
     ])
     await Promise.all(others.map((member) => member.start()))
-    await cluster.until('it has a leader again', async () => (await staleRead(alone!)).known)
+    // Once the others respond, it refuses stale reads until the election has ended.
+    await cluster.until('it has a leader again', () =>
+      staleRead(alone!).then(
+        ({ known }) => known,
+        (error) => (error.code === NO_LEADER.code ? false : Promise.reject(error)),
+      ),
+    )
     assert.deepEqual(await staleRead(alone!), { keys: KEYS, known: true })
   })
 })
