@@ -223,9 +223,9 @@ export class Dispatch implements Caller {
     const holdMs =
       stall !== undefined && !stall.isUnknown && !stall.isPause ? 0 : Math.min(config.rpcHoldTimeout, STALE_HOLD_MS)
     // A new leader of Consul serves other reads before it has applied its log, and this one would be among the first.
-    const request = replica.role().leader === null ? { ...args, AllowStale: false, RequireConsistent: true } : args
+    const ifForwarded = replica.role().leader === null ? { AllowStale: false, RequireConsistent: true } : undefined
     try {
-      return await this.#leader.call(method, request, { ...context, isRemote: false }, runLocal, holdMs)
+      return await this.#leader.call(method, args, { ...context, isRemote: false }, runLocal, { holdMs, ifForwarded })
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
       // The snapshot may be hours old, and an election takes only seconds.

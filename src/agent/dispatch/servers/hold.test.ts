@@ -97,6 +97,16 @@ test('a call that waits for the dial to a former leader goes to the new one at o
   assert.equal(first, 'reply')
 })
 
+test('the leader gets the options that are meant for a forwarded read', async () => {
+  const pool = { call: async (_address: string, _method: string, args: object) => args }
+  const replica = { role: () => ({ leading: false, leader: { address: 'a:1' } }), onRole() {} }
+  const leader = makeLeaderCalls({ host: nodeHost(silentLog), config, replica, pool } as unknown as LeaderCallsDeps)
+  const ifForwarded = { AllowStale: false, RequireConsistent: true }
+  const args = { Key: 'k', AllowStale: true }
+  const sent = await leader.call('KVS.Get', args, {}, () => assert.fail('not the leader'), { ifForwarded })
+  assert.deepEqual(sent, { Key: 'k', Datacenter: config.datacenter, ...ifForwarded })
+})
+
 test('a write in flight stays with a server that is left, where a read does not', async (t) => {
   let handler: ConnHandler
   const conn = {

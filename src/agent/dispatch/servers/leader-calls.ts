@@ -30,6 +30,13 @@ export interface LeaderCallsDeps extends Pick<RetryDeps, 'writes'> {
 /** Handles one attempt of a call on this server. */
 export type RunLocal<M extends Method> = (args: Args<M>, context: CallContext) => Reply<M> | Promise<Reply<M>>
 
+interface LeaderCallOptions {
+  /** Replaces the RPC hold timeout. */
+  holdMs?: Millis
+  /** Replaces these options of a read that goes to another server. They do not change how long it is held. */
+  ifForwarded?: QueryOptions | undefined
+}
+
 export interface LeaderCalls {
   /** This server is the leader and is ready to serve requests. */
   readonly ready: boolean
@@ -39,7 +46,7 @@ export interface LeaderCalls {
     args: Args<M>,
     context: CallContext,
     runLocal: RunLocal<M>,
-    holdMs?: Millis,
+    options?: LeaderCallOptions,
   ): Promise<Reply<M>>
   /** Makes calls fail at once from now on instead of waiting for a leader. */
   stopHolding(): void
@@ -118,7 +125,7 @@ export function makeLeaderCalls(deps: LeaderCallsDeps): LeaderCalls {
     args: Args<M>,
     context: CallContext,
     runLocal: RunLocal<M>,
-    holdMs?: Millis,
+    { holdMs, ifForwarded }: LeaderCallOptions = {},
   ): Promise<Reply<M>> {
     const blocks = Boolean((args as QueryOptions).MinQueryIndex)
     let failedAddress: string | undefined
@@ -128,10 +135,11 @@ export function makeLeaderCalls(deps: LeaderCallsDeps): LeaderCalls {
       quorumAt,
       choose: (hold) => choose(hold, context, blocks),
       send(target, request, own) {
+        const sent = ifForwarded === undefined ? request : { ...request, ...ifForwarded }
         const attempt = (within: CallContext) =>
           target === THIS_SERVER
             ? runLocal(request, within)
-            : pool.call(target.address, method, inDatacenter(request, config.datacenter), within)
+            : pool.call(target.address, method, inDatacenter(sent, config.datacenter), within)
         return blocks ? blocked.run(own, attempt) : attempt(own)
       },
       onFailure(target, { error, isRetryable }, hold) {
