@@ -74,11 +74,16 @@ async function ofUnenrolled(
   const inWan = await followers.queryPool('wan')
   const failed = members.find((member) => !isAlive(member))
   const ofFailed = failed && `${failed.name} has failed, and cannot catch up later because it has not enrolled`
-  return ofFailed ?? inLan ?? inWan ?? { Agents, Unenrolled: Agents }
+  const problem = ofFailed ?? inLan ?? inWan
+  return { ...(problem === undefined ? { Agents } : laggingAsWhole(problem)), Unenrolled: Agents }
+}
+
+function laggingAsWhole(Reason: string): Partial<RotationProgress> {
+  return { LaggingCount: 1, Lagging: [{ Node: '*', Reason }] }
 }
 
 function withReport(sum: Progress, [datacenter, report]: [string, Report]): Progress {
-  const part = typeof report === 'string' ? { LaggingCount: 1, Lagging: [{ Node: '*', Reason: report }] } : report
+  const part = typeof report === 'string' ? laggingAsWhole(report) : report
   const qualified = (node: string) => `${datacenter}/${node}`
   const total = { ...sum }
   for (const count of ['Agents', 'LaggingCount', 'Unenrolled', 'AbsentCount', 'WithoutNodeKeys'] as const)

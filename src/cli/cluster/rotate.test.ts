@@ -29,3 +29,17 @@ test('a step whose response was lost is printed too', async () => {
     'has been replaced',
   ])
 })
+
+test('agents that have not enrolled are reported once, although the first response lacks them', async () => {
+  const responses = [
+    { Step: 'gossip-add', Version: 1, Unenrolled: 0 },
+    { Step: 'gossip-use', Version: 2, Unenrolled: 1 },
+    { Step: 'gossip-retire', Version: 3, Unenrolled: 1 },
+    { Step: 'idle', Version: 4, Unenrolled: 0 },
+  ]
+  const rotate = async () => ({ ...responses.shift(), Agents: 2, Removed: [], Lagging: [], LaggingCount: 0 })
+  const lines: string[] = []
+  const io = { out: (line: string) => void lines.push(line) } as Io
+  await follow(io, { rotate } as unknown as Enrollment, { kind: 'gossip', force: false, timeoutMs: 60_000 })
+  assert.equal(lines.filter((line) => line.includes('1 of the agents have not enrolled')).length, 1)
+})

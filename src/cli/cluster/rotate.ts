@@ -94,6 +94,7 @@ export async function follow(io: Io, enrollment: Enrollment, { kind, force, time
   let skipped: RotationProgress | undefined
   let progressedAt = performance.now()
   let reportedAt = progressedAt
+  const warnOfUnenrolled = unenrolledWarning(io)
   for (; ; await delay(POLL_MS)) {
     const isOverdue = performance.now() - progressedAt > timeoutMs
     const request = { Kind: kind, After: last?.Version ?? 0, Force: force && isOverdue }
@@ -111,6 +112,7 @@ export async function follow(io: Io, enrollment: Enrollment, { kind, force, time
     if (isNewStep) skipped = request.Force ? last : undefined
     if (isNewStep && skipped !== undefined) printLagging(io.out, io, 'Continuing without', skipped)
     if (last !== undefined) for (const step of missedSteps(kind, last, next)) io.out(`==> ${STEPS[step]}`)
+    warnOfUnenrolled(next)
     if (isNewStep) announce(io, next, last === undefined)
     if (isNewStep || next.LaggingCount < (last?.LaggingCount ?? 0)) progressedAt = performance.now()
     else if (isOverdue && next.Step !== 'idle') return giveUp(io, next, kind)
@@ -132,15 +134,23 @@ function missedSteps(kind: RotationKind, last: RotationProgress, next: RotationP
   return steps.slice(from, from + Math.max(0, next.Version - last.Version - 1))
 }
 
-function announce(io: Io, { Step, Agents, Unenrolled, Removed }: RotationProgress, isFirst: boolean): void {
-  if (Step === 'idle') return
-  if (isFirst && Removed.length > 0)
-    io.out(listed(io, `==> Removed but still running, and so to be shut out: ${Removed.join(', ')}`))
-  if (isFirst && Step.startsWith('gossip') && Unenrolled > 0) {
+/** Warns once. The first response lacks the agents of a datacenter that was slow to respond. */
+function unenrolledWarning(io: Io): (progress: RotationProgress) => void {
+  let hasWarned = false
+  return ({ Step, Unenrolled }) => {
+    const isDue = !hasWarned && Step.startsWith('gossip') && Unenrolled > 0
+    if (!isDue) return
+    hasWarned = true
     io.out(
       `==> ${Unenrolled} of the agents have not enrolled, so the new key is also sent through gossip, under the old key.`,
     )
   }
+}
+
+function announce(io: Io, { Step, Agents, Removed }: RotationProgress, isFirst: boolean): void {
+  if (Step === 'idle') return
+  if (isFirst && Removed.length > 0)
+    io.out(listed(io, `==> Removed but still running, and so to be shut out: ${Removed.join(', ')}`))
   io.out(`==> ${STEPS[Step]} (${Agents} running)`)
 }
 
