@@ -3,7 +3,7 @@ import { suite, test } from 'node:test'
 import { makeCluster } from '../../../../test/support/cluster.ts'
 import { type AclPolicy, type AclToken, aclAuthMethod, aclBindingRule } from '../../../model/acl/acl.ts'
 import { withDefaults } from '../../../model/fields.ts'
-import { ZERO_TIME } from '../../../model/time.ts'
+import { msOf, ZERO_TIME } from '../../../model/time.ts'
 import { allowAll } from '../../acl/authorizer.ts'
 import { makeCompiler } from '../../acl/compile.ts'
 import { normalizeServiceIdentities } from './grants.ts'
@@ -143,6 +143,14 @@ suite('tokens and policies', () => {
     const renamed: AclPolicy = call('ACL.PolicySet', { Policy: { ...stored, Name: 'renamed' } })
     assert.equal(renamed.Rules, Rules)
     assert.equal(makeCompiler('deny')([renamed], '').allowed('key', 'write', 'a'), false)
+  })
+
+  test('a token expires exactly its TTL after its creation, although the clock advances', () => {
+    const { call, env } = makeCluster()
+    let now = 0
+    Object.defineProperty(env, 'now', { get: () => now++ })
+    const { CreateTime, ExpirationTime } = call('ACL.TokenSet', { ACLToken: { ...TOKEN, ExpirationTTL: 60e9 } })
+    assert.equal(msOf(ExpirationTime!) - msOf(CreateTime), 60_000)
   })
 
   test('expired tokens are not returned, even before they are deleted', () => {

@@ -247,12 +247,13 @@ export function completedToken(txn: ReadTxn, requested: AclToken, env: Env): Acl
   requireWritableHere(requested, env)
   const AccessorID = unusedId(txn, requested.AccessorID, 'AccessorID', env)
   const SecretID = unusedId(txn, requested.SecretID, 'SecretID', env)
-  const ExpirationTime = expiration(requested, env.now)
+  const { now } = env
+  const ExpirationTime = expiration(requested, now)
   return normalizeToken(txn, {
     ...requested,
     AccessorID,
     SecretID,
-    CreateTime: timeOf(env.now),
+    CreateTime: timeOf(now),
     ExpirationTime,
     ExpirationTTL: 0,
   })
