@@ -21,6 +21,11 @@ const FAULTS = [
 
 const EXTREMES = 'mixed-cold,mixed-burst,mixed-server-memory'
 
+const sizing = (agents: number): Benchmark => ({
+  command: `npm run bench -- datacenter --agents ${agents} --product proconsul --only probes,leader,restart`,
+  read: readSizing,
+})
+
 export const BENCHMARKS: Record<string, Benchmark> = {
   everyday: { command: 'npm run bench -- --rows everyday --pairs 3 --floor', times: 3, read: readTable },
   leader: { command: 'npm run bench -- --rows leader --pairs 3 --warm-up 6 --floor', read: readTable },
@@ -29,19 +34,27 @@ export const BENCHMARKS: Record<string, Benchmark> = {
     times: 3,
     read: readTable,
   },
-  extremes: { command: `npm run bench -- --rows ${EXTREMES} --pairs 3 --floor`, read: readTable },
+  extremes: { command: `npm run bench -- --rows ${EXTREMES} --pairs 3 --floor`, times: 3, read: readTable },
   failover: { command: `npm run bench -- failover --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
   datacenter: {
     command:
       'npm run bench -- datacenter --agents 2000 --steady 20 --timeout 600 --only steady,probes,removal,deployment,leader',
     read: readDatacenter,
   },
-  overload: { command: 'npm run bench -- overload --loads 10 --only get,list,txn,register,renew', read: readOverload },
+  'sizing-100': sizing(100),
+  'sizing-1000': sizing(1_000),
+  'sizing-10000': sizing(10_000),
+  overload: {
+    command: 'npm run bench -- overload --loads 10 --only get,list,txn,register,renew',
+    times: 3,
+    read: readOverload,
+  },
   envoy: { command: 'npm run bench -- envoy --pairs 1' },
   connect: { command: 'npm run bench -- connect --pairs 3 --seconds 1' },
   start: { command: 'npm run bench -- start --pairs 5' },
   scale: { command: 'npm run bench -- scale --instances 0' },
   agentless: { command: 'npm run bench -- agentless --rows load' },
+  'agentless-half': { command: 'npm run bench -- agentless --rows load --scale 0.5' },
   workers: { command: 'npm run bench -- workers' },
   'kv-history': { command: 'npm run bench -- kv-history' },
   'kv-paging': { command: 'npm run bench -- kv-paging' },
@@ -97,6 +110,16 @@ function readDatacenter({ runs }: { runs: DatacenterRun[] }): Pairs[] {
   ]
   const [consul, proconsul] = byProduct(runs)
   return [pairsOf(entries(consul), entries(proconsul))]
+}
+
+/** For each scenario: its duration, the CPU time of all servers, and the highest memory use of any. */
+function readSizing({ runs }: { runs: DatacenterRun[] }): Pairs[] {
+  const entries = runs[0]!.rows.flatMap(({ id, figures }): Entry[] => [
+    [`${id} seconds`, figures?.seconds],
+    [`${id} cpu`, figures?.cpuSeconds],
+    [`${id} memory`, figures?.peakMb],
+  ])
+  return [pairsOf([], entries)]
 }
 
 type OverloadRow = OverloadResult & { kind: string; product: string }

@@ -17,7 +17,7 @@ the manual names them if they are of other sources or another machine. Needs roo
 REAL_CONSUL_1_16, and etcd in REAL_ETCD.
 
 ${Object.entries(BENCHMARKS)
-  .map(([name, { command }]) => `  ${name.padEnd(12)}${command}`)
+  .map(([name, { command }]) => `  ${name.padEnd(16)}${command}`)
   .join('\n')}`
 
 const RUN_TIMEOUT_MS = 3_600_000

@@ -13,6 +13,9 @@ const RECURRING_SECONDS = 2
 /** For an outage that lasted as long as the fault. */
 const UNRESOLVED = '†'
 
+const SIZING_SCENARIOS = ['join', 'subscribe', 'probes', 'leader', 'restart']
+const SIZING_SERVERS = 3
+
 /** The cells that follow a row's label, by the first word of its tag. */
 export const CELLS: Record<string, (recording: Recording, name: string) => string[]> = {
   setup: ({ setup, earlier = {} }, name) => [
@@ -31,10 +34,8 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
     MEASURES.map((measure) => both((product) => outage(runsOf(recording, 'failover'), `${fault} ${measure}`, product))),
   outage: (recording, fault) =>
     ([CONSUL, PROCONSUL] as const).map((product) => worstOutage(runsOf(recording, 'failover'), fault, product)),
-  overload: (recording, kind) =>
-    ['capacity', 'sent', 'served', 'p99', 'failures'].map((figure) =>
-      both((product) => count(valuesOf(runsOf(recording, 'overload'), `${kind} ${figure}`, product)[0]!)),
-    ),
+  sizing: (recording, agents) => sizingCells(runsOf(recording, `sizing-${agents}`)),
+  overload: (recording, kind) => overloadCells(runsOf(recording, 'overload'), kind),
   envoy: (recording, label) => printedRow(outputOf(recording, 'envoy'), label),
   connect: (recording, label) => printedRow(outputOf(recording, 'connect'), label),
   start: (recording, label) => printedRow(outputOf(recording, 'start'), label),
@@ -97,6 +98,27 @@ function worstOutage(runs: Pairs[], fault: string, product: Product): string {
   return `${seconds(median(worst))} (${rangeOf(worst, seconds)})`
 }
 
+/** The medians of the runs, and then all their failures, which a median could hide. */
+function overloadCells(runs: Pairs[], kind: string): string[] {
+  const cell = (figure: string, combine: (values: number[]) => number) =>
+    both((product) => count(combine(valuesOf(runs, `${kind} ${figure}`, product))))
+  const sum = (values: number[]) => values.reduce((total, value) => total + value, 0)
+  return [...['capacity', 'sent', 'served', 'p99'].map((figure) => cell(figure, median)), cell('failures', sum)]
+}
+
+/** A server's peak memory, its idle CPU use and its CPU time for all subscriptions; then the time that a restart takes. */
+function sizingCells(runs: Pairs[]): string[] {
+  const figure = (name: string) => median(valuesOf(runs, name, PROCONSUL))
+  const peakMb = Math.max(...SIZING_SCENARIOS.map((id) => figure(`${id} memory`)))
+  const idlePercent = (100 * figure('probes cpu')) / figure('probes seconds') / SIZING_SERVERS
+  return [
+    `${digits(peakMb, 2)} MB`,
+    `${count(idlePercent)}% of a core`,
+    `${seconds(figure('subscribe cpu') / SIZING_SERVERS)} s`,
+    `${seconds(figure('restart seconds'))} s`,
+  ]
+}
+
 /** Consul's, Proconsul's and the ratio, from the line of a printed table that begins with the label. */
 function printedRow(output: string, label: string): string[] {
   const rows = output.split('\n').map((line) => line.trim().split(/ {2,}/))
@@ -108,9 +130,12 @@ function printedRow(output: string, label: string): string[] {
 function componentCells(recording: Recording, name: string): string[] {
   const source = COMPONENT_FIGURES[name]
   if (source === undefined) throw new Error(`no figure of a component is named "${name}"`)
-  const [benchmark, pattern] = source
-  const cells = pattern.exec(outputOf(recording, benchmark))?.slice(1)
-  if (cells === undefined) throw new Error(`the recorded output of ${benchmark} lacks the figure "${name}"`)
+  const [benchmarks, pattern] = source
+  const cells = [benchmarks].flat().flatMap((benchmark) => {
+    const match = pattern.exec(outputOf(recording, benchmark))
+    if (match === null) throw new Error(`the recorded output of ${benchmark} lacks the figure "${name}"`)
+    return match.slice(1)
+  })
   return cells.map((cell) => cell.replace(/\d+(?:\.\d+)?/g, (number) => digits(Number(number), 3)))
 }
 

@@ -1,13 +1,14 @@
 /** Where the figures of docs/internals/measurements.md stand in the text that their benchmarks print. */
 
-/** The benchmark, and a pattern whose groups are the cells of the row. */
-type Source = [benchmark: string, pattern: RegExp]
+/** A pattern whose groups are the cells of the row. With several benchmarks, the cells of each follow in turn. */
+type Source = [benchmarks: string | string[], pattern: RegExp]
 
 /** The columns of a step of `scale`: its result, the stall by the wall clock, and the memory. */
 const scaleStep = (start: string): Source => [
   'scale',
   new RegExp(`^${start}.*stall .*, (\\S+ ms) wall clock.*; (\\d+ MB)$`, 'm'),
 ]
+const agentless = (pattern: RegExp): Source => [['agentless-half', 'agentless'], pattern]
 const bulkHistory = (label: string): Source => [
   'kv-history',
   new RegExp(`^${label} +(\\S+) \\(\\S+\\) ms, stall (\\S+) `, 'm'),
@@ -28,15 +29,16 @@ export const COMPONENT_FIGURES: Record<string, Source> = {
   'scale-list': scaleStep('GET /v1/kv/\\?recurse +(\\S+ MB in \\S+ ms)'),
   'scale-delete': scaleStep('DELETE \\S+ +(\\S+ ms)'),
 
-  'agentless-renewals': ['agentless', /renewals per second: (\d+ of \d+)/],
-  'agentless-slowest': ['agentless', /failed; the slowest took (\S+ ms)/],
-  'agentless-entries': ['agentless', /Raft entries, including those of coordinates: (\d+)/],
-  'agentless-leader': ['agentless', /leader: (\d+% of a core, \d+ MB)/],
-  'agentless-check': ['agentless', /from a failure just after a probe.*: (\S+ s to \S+ s)/],
-  'agentless-lease': ['agentless', /from the last renewal.*: (\S+ s to \S+ s)/],
-  'agentless-failover': ['agentless', /renewals succeed again after (\S+ s)/],
-  'agentless-changed': ['agentless', /leader is killed\n.*\n +checks and leases that changed: (\d+)/],
-  'agentless-expiry': ['agentless', /critical after (\S+ s)/],
+  'agentless-renewals': agentless(/renewals per second: (\d+ of \d+)/),
+  'agentless-slowest': agentless(/failed; the slowest took (\S+ ms)/),
+  'agentless-false': agentless(/checks and leases that changed: (\d+)/),
+  'agentless-entries': agentless(/Raft entries, including those of coordinates: (\d+)/),
+  'agentless-leader': agentless(/leader: (\d+% of a core, \d+ MB)/),
+  'agentless-check': agentless(/from a failure just after a probe.*: (\S+ s to \S+ s)/),
+  'agentless-lease': agentless(/from the last renewal.*: (\S+ s to \S+ s)/),
+  'agentless-failover': agentless(/renewals succeed again after (\S+ s)/),
+  'agentless-changed': agentless(/leader is killed\n.*\n +checks and leases that changed: (\d+)/),
+  'agentless-expiry': agentless(/critical after (\S+ s)/),
 
   'workers-off': workers('max = 0'),
   'workers-on': workers('defaults'),

@@ -14,6 +14,7 @@ export const PAGES = [
   'README.md',
   'docs/zh-CN/README.md',
   'docs/guides/failures.md',
+  'docs/guides/sizing.md',
   'docs/reference/performance.md',
   'docs/internals/measurements.md',
 ]

@@ -19,10 +19,11 @@ test('the manual states the command of each benchmark', () => {
   const pages = PAGES.map(readPage).join()
   for (const { command } of Object.values(BENCHMARKS)) {
     // Faults and kinds of load are independent, and the tables list them.
-    assert.ok(
-      pages.includes(`\`${command.replace(/(?<=bench -- (?:failover|overload).*) --only \S+$/, '')}\``),
-      command,
-    )
+    const stated = command
+      .replace(/(?<=bench -- (?:failover|overload).*) --only \S+$/, '')
+      // Each size is a row of its table.
+      .replace(/--agents \d+(?= --product)/, '--agents N')
+    assert.ok(pages.includes(`\`${stated}\``), command)
   }
 })
 
@@ -51,4 +52,26 @@ test('an outage that lasts as long as the fault has no length', () => {
   })
   assert.equal(filled('outage:disk', { failover }), '| † | 4 (3–8) |')
   assert.equal(filled('failover:disk', { failover }), '| 4 / † | 1 / 0 | 1 / 0 | 1 / 0 |')
+})
+
+test('the table of overload shows medians, but the failures of every run', () => {
+  const overload = [10, 30, 20].map(
+    (rate): Pairs => ({
+      ...Object.fromEntries(['capacity', 'sent', 'served', 'p99'].map((figure) => [`get ${figure}`, [1, rate]])),
+      'get failures': [1, rate === 30 ? 7 : 0],
+    }),
+  )
+  assert.equal(filled('overload:get', { overload }), '| 20 / 1 | 20 / 1 | 20 / 1 | 20 / 1 | 7 / 3 |')
+})
+
+test('the table of sizes shows the CPU time of one server, and the highest memory use of any scenario', () => {
+  const peaks = { join: 100, subscribe: 200, probes: 200, leader: 412, restart: 300 }
+  const run: Pairs = {
+    ...Object.fromEntries(Object.entries(peaks).map(([id, mb]) => [`${id} memory`, [null, mb]])),
+    'probes cpu': [null, 18],
+    'probes seconds': [null, 60],
+    'subscribe cpu': [null, 7.5],
+    'restart seconds': [null, 21.2],
+  }
+  assert.equal(filled('sizing:100', { 'sizing-100': [run] }), '| 410 MB | 10% of a core | 2.5 s | 21 s |')
 })
