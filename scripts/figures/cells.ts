@@ -106,7 +106,7 @@ function overloadCells(runs: Pairs[], kind: string): string[] {
   return [...['capacity', 'sent', 'served', 'p99'].map((figure) => cell(figure, median)), cell('failures', sum)]
 }
 
-/** A server's peak memory, its idle CPU use and its CPU time for all subscriptions; then the time that a restart takes. */
+/** A server's peak memory, its idle CPU use and its CPU time for all subscriptions; then the times of recovery. */
 function sizingCells(runs: Pairs[]): string[] {
   const figure = (name: string) => median(valuesOf(runs, name, PROCONSUL))
   const peakMb = Math.max(...SIZING_SCENARIOS.map((id) => figure(`${id} memory`)))
@@ -115,6 +115,7 @@ function sizingCells(runs: Pairs[]): string[] {
     `${digits(peakMb, 2)} MB`,
     `${count(idlePercent)}% of a core`,
     `${seconds(figure('subscribe cpu') / SIZING_SERVERS)} s`,
+    `${seconds(figure('leader seconds'))} s`,
     `${seconds(figure('restart seconds'))} s`,
   ]
 }

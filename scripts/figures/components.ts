@@ -55,6 +55,7 @@ export const COMPONENT_FIGURES: Record<string, Source> = {
   'page-client': page('the same through the client agent'),
   'page-scattered': page('a page for a token .*keys'),
   'page-folders': page('a page of 100 folders'),
+  'page-count': ['kv-paging', /^\?count of \d+ keys +(\S+ ms)/m],
   'export-tenth': kvExport('of a tenth'),
   'export-all': kvExport('of all keys'),
   'export-stale': kvExport('-stale'),

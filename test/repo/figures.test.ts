@@ -71,7 +71,8 @@ test('the table of sizes shows the CPU time of one server, and the highest memor
     'probes cpu': [null, 18],
     'probes seconds': [null, 60],
     'subscribe cpu': [null, 7.5],
+    'leader seconds': [null, 3.62],
     'restart seconds': [null, 21.2],
   }
-  assert.equal(filled('sizing:100', { 'sizing-100': [run] }), '| 410 MB | 10% of a core | 2.5 s | 21 s |')
+  assert.equal(filled('sizing:100', { 'sizing-100': [run] }), '| 410 MB | 10% of a core | 2.5 s | 3.6 s | 21 s |')
 })
