@@ -4,7 +4,7 @@ import type { RaftRequest } from '../../core/raft/messages.ts'
 import type { RaftStatus } from '../../core/raft/raft.ts'
 import { IdentityFile } from '../../host/disk/identity-file.ts'
 import type { Disk, Host } from '../../host/host.ts'
-import { NO_ID, parseId } from '../../model/cluster/identity.ts'
+import { NO_ID, parseId, parseIdentity } from '../../model/cluster/identity.ts'
 
 const FILE = 'raft/identity.json'
 
@@ -15,7 +15,7 @@ export async function openIdentity(
   status: () => Status,
 ): Promise<RaftIdentity> {
   const file = disposables.adopt(new IdentityFile(host, disk, FILE), stop)
-  const { ClusterID } = await file.read()
+  const { ClusterID } = await file.read(parseIdentity)
   // The ID names the log, and must not pass to the one that replaces it.
   const isOrphaned = ClusterID !== '' && status().lastIndex === 0
   if (isOrphaned) await disk.removeFile(FILE)

@@ -1,19 +1,28 @@
-/** Assembles what ties a pool to one cluster: its boundary, its sightings of others, and a client agent's choice. */
+/**
+ * Assembles what ties a pool to one cluster: its boundary, its sightings of others, the watch of its join addresses,
+ * and a client agent's choice. Every requested join passes through here, since it may meet another cluster.
+ */
+import { dropOldest } from '../../base/data/recent.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { CLUSTER_TAG } from '../../model/cluster/identity.ts'
+import { AddressWatch } from './address-watch.ts'
 import { ClusterBoundary, clusterOf } from './boundary.ts'
-import { ClusterChoice } from './cluster-choice.ts'
-import type { Joiner, JoinOutcome } from './joiner.ts'
+import { ClusterChoice, type JoinVerdict } from './cluster-choice.ts'
+import { ClusterMemory } from './cluster-memory.ts'
+import type { Joiner, JoinRequest } from './joiner.ts'
 import type { Memberlist } from './memberlist.ts'
+import { addressText } from './nodes.ts'
 import { isGone, type Roster, targetOfMember } from './roster.ts'
 import type { JoinOrigin, SerfEffect, SerfOptions } from './serf-messages.ts'
+import { ServerSearch } from './server-search.ts'
 import { Sightings } from './sightings.ts'
 
 /** A few round trips. */
 const FOLLOWING_MS: Millis = 1_000
+const ADDRESSED_MAX = 16_384
 
 export interface AffiliationOptions {
-  serf: Pick<SerfOptions, 'tags' | 'client'>
+  serf: Pick<SerfOptions, 'tags' | 'client' | 'serf'>
   list: Memberlist
   roster: Roster
   joiner: Joiner
@@ -24,41 +33,63 @@ export interface AffiliationOptions {
   emit(effect: SerfEffect): void
 }
 
+/** Receives the number of nodes joined and, if that is 0, the errors. */
+type JoinDone = (joined: number, error: string) => void
+
 export class Affiliation {
   readonly boundary: ClusterBoundary
+  readonly watch: AddressWatch
   /** Absent on a server, whose cluster is that of its Raft log. */
   readonly choice: ClusterChoice | undefined
   readonly #options: AffiliationOptions
+  /** The addresses that a server has joined before it had a cluster ID. */
+  readonly #addressed = new Set<string>()
 
   constructor(options: AffiliationOptions) {
     const { serf, list, roster, joiner, emit } = options
     this.#options = options
+    const isServer = serf.client === undefined
+    const ownId = () => this.boundary.clusterId
+    const memory =
+      serf.client &&
+      new ClusterMemory({ ...serf.client, timers: list.timers, save: (record) => emit({ kind: 'identity', record }) })
     const sightings = new Sightings({
       list,
       roster,
-      ownId: () => this.boundary.clusterId,
+      ownId,
       report: (clusterId, agent) => emit({ kind: 'other-cluster', clusterId, agent }),
+      onRival: (clusterId) => memory?.onRival(clusterId),
     })
     this.boundary = new ClusterBoundary({
-      clusterId: serf.client?.identity.ClusterID ?? clusterOf(serf),
-      isServer: serf.client === undefined,
+      clusterId: memory?.record.ClusterID ?? clusterOf(serf),
+      isServer,
       list,
       roster,
       onSighting: (clusterId, agent) => {
         sightings.add(clusterId, agent)
         this.choice?.review()
       },
+      onIncomingJoin: (other, reply) => (this.choice ? this.choice.onIncomingJoin(other, reply) : reply()),
+    })
+    this.watch = new AddressWatch({
+      isServer,
+      list,
+      roster,
+      ownId,
+      former: () => memory?.record.Former,
+      onRefusal: (other, isListed) => this.choice?.onWatched(other, isListed),
     })
     this.choice =
-      serf.client &&
+      memory &&
       new ClusterChoice({
-        ...serf.client,
         list,
         roster,
         sightings,
-        remembered: () => joiner.remembered(),
+        memory,
+        search: new ServerSearch({ list, roster, joiner, memory }),
+        watch: this.watch,
+        reconnectTimeoutMs: serf.serf.reconnectTimeoutMs,
         enter: (clusterId, isMove) => this.#enterAsClient(clusterId, isMove),
-        save: (identity) => emit({ kind: 'identity', identity }),
       })
   }
 
@@ -67,19 +98,44 @@ export class Affiliation {
     return clusterId === '' ? tags : { ...tags, [CLUSTER_TAG]: clusterId }
   }
 
-  /** @returns the pause after which a refused join is worth repeating, if it is */
-  afterJoin(outcome: JoinOutcome, origin: JoinOrigin): Millis | undefined {
-    if (this.choice?.afterJoin(outcome, origin)) return 0
-    // A client agent that has lost its servers may follow this cluster, now that it has heard of it.
-    const mayFollow = outcome.accepted === 0 && outcome.refusals.some(({ servers }) => servers.length === 0)
-    return mayFollow ? FOLLOWING_MS : undefined
+  /** Joins, and does so once more if this agent or the refusing one may have changed its cluster. */
+  join(request: JoinRequest, origin: JoinOrigin, done: JoinDone): void {
+    const { list, joiner } = this.#options
+    const { choice } = this
+    const isConfigured = origin === 'configuration'
+    if (isConfigured) {
+      this.watch.add(request)
+      choice?.beforeJoin(request)
+    }
+    if (choice === undefined && this.boundary.clusterId === '') {
+      for (const address of request.addresses) this.#addressed.add(addressText(address))
+      dropOldest(this.#addressed, ADDRESSED_MAX)
+    }
+    const onRefusal: JoinRequest['onRefusal'] = (from, other) => isConfigured && choice?.onRefusal(request, from, other)
+    joiner.join({ ...request, onRefusal }, (joined, error, outcome) => {
+      const repeat = (pauseMs: Millis) => list.timers.after(pauseMs, () => joiner.join(request, done))
+      // A stranded client agent of release 0.5.0 refuses first, and may follow once it has heard of this cluster.
+      const mayFollow = outcome.accepted === 0 && outcome.refusals.some(({ servers }) => servers.length === 0)
+      const conclude = (verdict: JoinVerdict) => {
+        if (verdict === 'changed') repeat(0)
+        else if (verdict === 'stayed') done(Math.max(joined, 1), '')
+        else if (mayFollow) repeat(FOLLOWING_MS)
+        else done(joined, error)
+      }
+      if (choice === undefined) conclude('none')
+      else choice.afterJoin(request, outcome, origin, conclude)
+    })
   }
 
   /** Call after announcing new tags, in which a server may have got its cluster ID. */
   onTags(tags: Record<string, string>): void {
     const { list, roster } = this.#options
-    const isNew = this.boundary.clusterId === '' && clusterOf({ tags }) !== ''
-    if (!isNew || !this.boundary.enter(clusterOf({ tags }))) return
+    if (this.boundary.clusterId !== '' || clusterOf({ tags }) === '') return
+    const dropped = this.boundary.enter(clusterOf({ tags })).map(targetOfMember)
+    // They admitted this server for its lack of an ID. Only a join with the ID collects those that are stranded.
+    for (const member of dropped) if (this.#addressed.has(addressText(member))) list.join(member, () => {})
+    this.#addressed.clear()
+    if (dropped.length === 0) return
     // The dropped members may have kept out those of this cluster that have their names.
     for (const server of roster.servers())
       if (server.name !== list.options.name && !isGone(server)) list.exchange(targetOfMember(server))

@@ -27,6 +27,7 @@ export interface BoundaryOptions {
   roster: Roster
   /** Called for news of an agent of another cluster, which may be outdated. */
   onSighting(clusterId: string, agent: NamedTarget): void
+  onIncomingJoin: Boundary['onIncomingJoin']
 }
 
 export function clusterOf({ tags }: Pick<SerfMember, 'tags'>): string {
@@ -47,13 +48,13 @@ export class ClusterBoundary implements Boundary {
     this.clusterId = options.clusterId
   }
 
-  /** Takes this ID, and drops the members that have another. @returns whether there were any */
-  enter(clusterId: string): boolean {
+  /** Takes this ID, and drops the members that have another. @returns those members */
+  enter(clusterId: string): SerfMember[] {
     this.clusterId = clusterId
     this.#moved.clear()
     const foreign = this.#others().filter((member) => idsDiffer(clusterOf(member), clusterId))
     for (const { name } of foreign) this.#drop(name, 'left-behind')
-    return foreign.length > 0
+    return foreign
   }
 
   /** Drops all members, and falls silent towards them, so that those who know no cluster IDs see this agent fail. */
@@ -116,6 +117,10 @@ export class ClusterBoundary implements Boundary {
       servers: servers.filter((each) => clusterOf(each) === clusterId),
       message: `the peer ${OTHER_CLUSTER}: its cluster ID is ${clusterId}, and this agent's is ${this.clusterId}`,
     }
+  }
+
+  onIncomingJoin(other: Refusal, reply: () => void): void {
+    this.#options.onIncomingJoin(other, reply)
   }
 
   /**

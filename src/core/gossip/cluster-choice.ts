@@ -1,174 +1,329 @@
 /**
- * Decides which cluster a client agent belongs to. It takes that of its first server, moves where its configuration
- * sends it, and follows a cluster that has replaced its own. docs/internals/cluster-identity.md has the rules.
+ * Keeps a client agent in the right cluster. It takes that of its first server. Whenever it meets another, it gathers
+ * the facts, and does what the table in cluster-rules.ts says. Source: docs/internals/cluster-identity.md.
  */
 
-import { dropOldest } from '../../base/data/recent.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { type ClusterIdentity, DATA_TAG, parseId } from '../../model/cluster/identity.ts'
+import { DATA_TAG, idsDiffer, parseId } from '../../model/cluster/identity.ts'
+import { FOLLOW_REMEDY, WAITING_FOR_OWN_SERVERS } from '../../model/cluster/join-remedy.ts'
+import type { AddressWatch, ResolvedList } from './address-watch.ts'
 import { clusterOf } from './boundary.ts'
+import type { ClusterMemory } from './cluster-memory.ts'
+import { type Change, decideChange, type Encounter, type Lead } from './cluster-rules.ts'
 import type { JoinOutcome } from './joiner.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { Refusal } from './memberlist-context.ts'
 import { addressText, type GossipAddress, type GossipTarget, sameAddress } from './nodes.ts'
 import { isGone, type Roster, type SerfMember, targetOfMember } from './roster.ts'
 import type { JoinOrigin } from './serf-messages.ts'
+import type { ServerSearch } from './server-search.ts'
 import type { Sightings } from './sightings.ts'
 
 /** How often an agent without servers asks another cluster whether it is their successor. */
 const INQUIRY_MS: Millis = 5_000
-const SERVER_ADDRESSES_MAX = 64
+/** How long servers may take to boot after the first of them. */
+const BOOT_MS: Millis = 300_000
+/** The join addresses get this long to lead to a server before the remembered ones are tried too. */
+const HEAD_START_MS: Millis = 500
+const FORMER_SERVERS_MAX = 8
+
+const MESSAGES: Record<Change, string> = {
+  move: 'moving to the cluster that the join addresses name',
+  follow: 'following a rebuilt cluster',
+  return: 'returning to the former cluster, whose servers respond again',
+}
 
 export interface ChoiceOptions {
-  /** As saved before a restart. */
-  identity: ClusterIdentity
-  hasJoinAddresses: boolean
   list: Memberlist
   roster: Roster
   sightings: Sightings
-  /** The members known before a restart. */
-  remembered(): readonly GossipAddress[]
+  memory: ClusterMemory
+  search: ServerSearch
+  watch: AddressWatch
+  /** How long a failed member is tried. */
+  reconnectTimeoutMs: Millis
   /** @param isMove whether the present pool lives on without this agent */
   enter(clusterId: string, isMove: boolean): void
-  save(identity: ClusterIdentity): void
 }
+
+/** A refusal by another cluster, and how it came about. */
+interface Meeting {
+  other: Refusal
+  lead: Lead
+  restOfList?: Encounter['restOfList']
+  /** The join addresses, if they are the lead. */
+  listed?: ResolvedList
+  /** Set if the member list is not to be trusted. */
+  ownServers?: Encounter['ownServers']
+}
+
+/** After `changed` the join must be repeated. After `stayed` the agent is in its own pool, despite the refusal. */
+export type JoinVerdict = 'changed' | 'stayed' | 'none'
 
 export class ClusterChoice {
   readonly #options: ChoiceOptions
-  #identity: ClusterIdentity
-  /** Where this cluster has had servers since the agent started, oldest first. */
-  readonly #serverAddresses = new Set<string>()
   /** Until then, an agent that has just started may still find its own servers. */
   readonly #searchEndsAt: Instant
-  #hasJoinedAsConfigured = false
+  #hasSeenOwnServer = false
+  /** Since when the agent has known another cluster, but no live server of its own. */
+  #stranded: { since: Instant; hasExplained: boolean } | undefined
+  /** The join addresses that have accepted the agent, until it has a server with a cluster ID. */
+  #accepted: readonly GossipAddress[] | undefined
   #isInquiring = false
-  #formerId = ''
 
   constructor(options: ChoiceOptions) {
     this.#options = options
-    this.#identity = options.identity
     this.#searchEndsAt = options.list.timers.now + options.list.options.config.tcpTimeoutMs
+    this.#watchFormer()
   }
 
   /** Whether its own servers are gone, while it has heard of others. */
   get isStranded(): boolean {
-    return !this.#hasOwnServer() && this.#options.sightings.all().length > 0
+    return !this.#options.search.hasLiveServer && this.#options.sightings.all().length > 0
   }
 
   onServer(server: SerfMember): void {
-    const ClusterID = clusterOf(server)
     if (server.foreign === 'left-behind') return
-    if (server.foreign === 'moved' || isGone(server) || ClusterID === '') return this.review()
-    if (this.#identity.ClusterID === '') this.#options.enter(ClusterID, false)
-    this.#save({ ClusterID, DataID: parseId(server.tags[DATA_TAG]) || this.#identity.DataID })
-    const addresses = this.#serverAddresses.add(addressText(targetOfMember(server)))
-    dropOldest(addresses, SERVER_ADDRESSES_MAX)
-    this.#options.sightings.onOwnServer(server)
+    const { memory, search, sightings, watch, enter } = this.#options
+    const ClusterID = clusterOf(server)
+    const isOwn = server.foreign === undefined && !isGone(server) && ClusterID !== ''
+    if (isOwn && memory.record.ClusterID === '') enter(ClusterID, false)
+    if (!isOwn && !search.hasLiveServer) return this.review()
+    const DataID = (isOwn && parseId(server.tags[DATA_TAG])) || memory.record.DataID
+    memory.onOwnServers({ ClusterID: isOwn ? ClusterID : memory.record.ClusterID, DataID }, this.#serverAddresses())
+    this.#hasSeenOwnServer = true
+    this.#stranded = undefined
+    if (this.#accepted !== undefined || watch.listsOwnServer) memory.onListConfirmed(this.#accepted ?? [])
+    this.#accepted = undefined
+    if (isOwn) sightings.onOwnServer(server)
+  }
+
+  /** Call when a join of the configured addresses starts. They may all be silent, or lead to an empty server. */
+  beforeJoin({ addresses }: ResolvedList): void {
+    const { list, memory, search } = this.#options
+    if (this.#hasSeenOwnServer || memory.assumesList || !memory.isKnownList(addresses)) return
+    list.timers.after(HEAD_START_MS, () => this.#hasSeenOwnServer || search.run(() => {}))
   }
 
   /**
-   * Call after joining a list of addresses.
-   * @returns whether the agent is now in the cluster that refused it, so that the join must be repeated
+   * Call for each refusal during a join of the configured addresses. The agent moves without waiting for the silent
+   * ones if none of them is in the old pool, since it would answer from its old cluster meanwhile.
    */
-  afterJoin({ accepted, unreachable, refusals }: JoinOutcome, origin: JoinOrigin): boolean {
-    const isConfigured = origin === 'configuration'
-    const isFirst = isConfigured && !this.#hasJoinedAsConfigured
-    if (isConfigured && accepted > 0) this.#hasJoinedAsConfigured = true
-    if (refusals.some(({ clusterId }) => clusterId === this.#identity.ClusterID)) return true
-    const other = refusals.find(({ servers }) => servers.length > 0)
-    if (other === undefined) return false
-    const hasOwnServer = this.#hasOwnServer()
-    if (hasOwnServer && !(isFirst && accepted === 0)) return false
-    // A list that names both clusters must not turn an outage into a move.
-    const isDeliberate = origin === 'operator' || isFirst || (isConfigured && unreachable === 0)
-    if (!isDeliberate && this.#isRival(other.clusterId)) return false
-    if (isConfigured) this.#hasJoinedAsConfigured = true
-    this.#change(other, hasOwnServer || (isFirst && !this.#hasOwnAddress(other)))
-    return true
+  onRefusal(listed: ResolvedList, from: GossipTarget, other: Refusal): void {
+    const { list, memory } = this.#options
+    const isNewList = !memory.isKnownList(listed.addresses)
+    if (!isNewList || memory.knowsAny(listed.addresses) || this.#listsMember(listed.addresses, [])) return
+    if (this.#decide({ other, lead: 'new-list', listed, restOfList: 'silent' })) list.join(from, () => {})
   }
 
-  /**
-   * Moves without waiting for the silent ones among the configured addresses, if none of them is in the old pool. The
-   * agent would answer from its old cluster meanwhile.
-   */
-  onRefusal(configured: readonly GossipAddress[], from: GossipTarget, other: Refusal): void {
-    const { list, roster, remembered } = this.#options
-    if (this.#hasJoinedAsConfigured || other.servers.length === 0) return
-    const oldPool = new Set([...remembered(), ...roster.all().map(targetOfMember)].map(addressText))
-    oldPool.delete(addressText(list.options.address))
-    if (oldPool.size === 0 || configured.some((address) => oldPool.has(addressText(address)))) return
-    this.#hasJoinedAsConfigured = true
-    this.#change(other, true)
-    list.join(from, () => {})
+  afterJoin(
+    listed: ResolvedList,
+    outcome: JoinOutcome,
+    origin: JoinOrigin,
+    done: (verdict: JoinVerdict) => void,
+  ): void {
+    const { memory, search } = this.#options
+    const { refusals } = outcome
+    if (refusals.some(({ clusterId }) => clusterId === memory.record.ClusterID)) return done('changed')
+    const listLead = memory.isKnownList(listed.addresses) ? 'known-list' : 'new-list'
+    const lead = origin === 'configuration' ? listLead : origin
+    const ofList = origin === 'configuration' && { listed, restOfList: this.#restOfList(listed, outcome) }
+    const meetings = refusals.map((other): Meeting => ({ other, lead, ...ofList }))
+    const conclude = () => {
+      if (meetings.some((meeting) => this.#decide(meeting))) return done('changed')
+      if (!ofList) return done('none')
+      const refusing = refusals.map(({ from }) => from)
+      const isOwnList = ofList.restOfList === 'own-pool'
+      if (isOwnList) this.#confirmList(listed.addresses.filter((each) => !refusing.includes(each)))
+      else if (memory.assumesList && listed.addresses.length > 0) memory.onListConfirmed(listed.addresses)
+      done(refusals.length > 0 && search.hasLiveServer ? 'stayed' : 'none')
+    }
+    if (lead === 'operator' || lead === 'new-list') conclude()
+    else this.#afterSearch(refusals, conclude)
   }
 
-  /** Looks for a successor for as long as the agent is stranded. */
+  /** Call before replying to the join of an agent of another cluster. The reply then tells it the result. */
+  onIncomingJoin(other: Refusal, reply: () => void): void {
+    const meeting: Meeting = { other, lead: 'incoming-join', ownServers: 'gone' }
+    if (this.#changeFor(meeting) === undefined) return reply()
+    this.#options.search.run((isFound) => {
+      if (!isFound) this.#decide(meeting)
+      reply()
+    })
+  }
+
+  /** Call when the watch has found another cluster. */
+  onWatched(other: Refusal, isListed: boolean): void {
+    const { list, memory, watch } = this.#options
+    if (memory.standingOf(other.clusterId) !== 'former') return
+    const restOfList = watch.listsOwnServer ? 'own-pool' : 'silent'
+    if (!this.#decide({ other, lead: isListed ? 'known-list' : 'memory', restOfList })) return
+    for (const server of other.servers) list.join(server, () => {})
+  }
+
+  /** Looks for its own servers and for a successor, for as long as the agent is stranded. */
   review(): void {
-    const { list, sightings } = this.#options
+    const { list, memory, search, sightings } = this.#options
     if (this.#isInquiring || list.leaving || !this.isStranded) return
+    this.#stranded ??= { since: list.timers.now, hasExplained: false }
     this.#isInquiring = true
     list.timers.after(INQUIRY_MS, () => {
       this.#isInquiring = false
       this.review()
     })
-    const isSearching = this.#serverAddresses.size === 0 && list.timers.now < this.#searchEndsAt
-    if (isSearching) return
+    if (!this.#hasSeenOwnServer && list.timers.now < this.#searchEndsAt) return
+    if (!this.#hasSeenOwnServer) search.run(() => {})
     for (const { agent, clusterId } of sightings.all())
-      if (!this.#isRival(clusterId) || this.#serverAddresses.has(addressText(agent))) this.#inquire(agent)
+      if (memory.standingOf(clusterId) === 'new' || memory.knowsAny([agent])) this.#inquire(agent)
   }
 
   /** Only a server's own reply counts, since other agents go on listing servers that have just died. */
   #inquire(agent: GossipTarget, isReferral = false): void {
     const { list } = this.#options
     list.join(agent, (_, other) => {
-      if (other === undefined || other.servers.length === 0 || this.#hasOwnServer() || !this.#isSuccessor(other)) return
-      if (other.servers.some((server) => sameAddress(server, agent))) {
-        this.#change(other, false)
-        list.join(agent, () => {})
-      } else if (!isReferral) this.#inquire(other.servers[list.options.random.int(other.servers.length)]!, true)
+      if (other === undefined) return
+      const meeting: Meeting = { other, lead: 'gossip' }
+      const isServer = other.servers.some((server) => sameAddress(server, agent))
+      if (isServer) this.#afterSearch([other], () => this.#decide(meeting) && list.join(agent, () => {}))
+      else if (!isReferral && this.#changeFor(meeting) !== undefined)
+        this.#inquire(other.servers[list.options.random.int(other.servers.length)]!, true)
     })
   }
 
-  #isSuccessor(other: Refusal): boolean {
-    if (!this.#isRival(other.clusterId))
-      return !this.#options.hasJoinAddresses || this.#hasSameData(other) || this.#hasOwnAddress(other)
+  /** An agent that has just started must look for its own servers first, unless others have all their addresses. */
+  #afterSearch(others: readonly Refusal[], proceed: () => void): void {
+    const mayLive = others.some((other) => other.servers.length > 0 && !this.#hasAllAddresses(other))
+    if (this.#hasSeenOwnServer || !mayLive) proceed()
+    else this.#options.search.run(proceed)
+  }
+
+  #restOfList({ addresses }: ResolvedList, outcome: JoinOutcome): Encounter['restOfList'] {
+    const { accepted, unreachable, refusals } = outcome
+    const listsOwnServer = this.#options.search.hasLiveServer && this.#listsMember(addresses, refusals)
+    if (accepted > 0 || listsOwnServer) return 'own-pool'
+    return unreachable > 0 ? 'silent' : 'none'
+  }
+
+  /** Whether a member has one of these addresses, and no other cluster has responded there. */
+  #listsMember(addresses: readonly GossipAddress[], refusals: JoinOutcome['refusals']): boolean {
+    const { list, roster } = this.#options
+    const listed = new Set(addresses.map(addressText))
+    for (const address of [list.options.address, ...refusals.map(({ from }) => from)])
+      listed.delete(addressText(address))
+    return roster.all().some((member) => member.status !== 'left' && listed.has(addressText(targetOfMember(member))))
+  }
+
+  /** A pool without a cluster ID may yet turn out to be another's. */
+  #confirmList(addresses: readonly GossipAddress[]): void {
+    if (this.#options.search.hasLiveServer) this.#options.memory.onListConfirmed(addresses)
+    else this.#accepted = addresses
+  }
+
+  /** Includes the servers that have lost their ID in a rollback, but not the empty ones that have yet to get one. */
+  #serverAddresses(): string[] {
+    const { roster, memory } = this.#options
+    return roster.servers().flatMap((server) => {
+      const address = addressText(targetOfMember(server))
+      const isOwn = clusterOf(server) !== '' || memory.record.Servers.includes(address)
+      return isOwn && server.status !== 'left' ? address : []
+    })
+  }
+
+  #hasAllAddresses({ servers }: Refusal): boolean {
+    const { Servers } = this.#options.memory.record
+    const theirs = new Set(servers.map(addressText))
+    return Servers.length > 0 && Servers.every((address) => theirs.has(address))
+  }
+
+  #encounterOf({ other, lead, restOfList = 'none', ownServers }: Meeting): Encounter {
+    const { list, memory, search } = this.#options
+    const { now } = list.timers
+    return {
+      lead,
+      standing: memory.standingOf(other.clusterId),
+      ownServers: ownServers ?? (search.hasLiveServer ? 'alive' : 'gone'),
+      restOfList,
+      hasJoinAddresses: memory.hasJoinAddresses,
+      hasSameData: memory.record.DataID !== '' && dataIdOf(other) === memory.record.DataID,
+      hasAllAddresses: this.#hasAllAddresses(other),
+      isAtKnownAddress: lead === 'known-list' || lead === 'memory' || memory.knowsAny(other.servers),
+      hasQuorum: other.servers.length >= memory.quorumFor(other.clusterId),
+      hasWaited: now - (this.#stranded?.since ?? now) >= BOOT_MS,
+    }
+  }
+
+  #changeFor(meeting: Meeting): Change | undefined {
+    const { list, memory } = this.#options
+    const { servers, clusterId } = meeting.other
+    const isOpen = servers.length > 0 && idsDiffer(clusterId, memory.record.ClusterID) && !list.leaving
+    return isOpen ? decideChange(this.#encounterOf(meeting)) : undefined
+  }
+
+  /** @returns whether the agent has changed its cluster */
+  #decide(meeting: Meeting): boolean {
+    const change = this.#changeFor(meeting)
+    if (change === undefined) this.#explainWait(meeting.other)
+    else this.#change(change, meeting)
+    return change !== undefined
+  }
+
+  #explainWait({ clusterId, servers }: Refusal): void {
+    const { list, memory } = this.#options
+    if (this.#stranded?.hasExplained !== false || servers.length === 0 || clusterId === memory.record.ClusterID) return
+    this.#stranded.hasExplained = true
+    const fields = { servers: memory.record.Servers.join(','), other_cluster_id: clusterId, remedy: FOLLOW_REMEDY }
+    list.log('warn', WAITING_FOR_OWN_SERVERS, fields)
+  }
+
+  #change(change: Change, meeting: Meeting): void {
+    const { list, memory, watch, enter } = this.#options
+    const { other, listed } = meeting
+    const encounter = this.#encounterOf(meeting)
+    const mayLive = change === 'move' && !this.#hasSeenOwnServer && !encounter.isAtKnownAddress
+    list.log('info', MESSAGES[change], { from: memory.record.ClusterID, to: other.clusterId })
+    memory.onDeparture({
+      to: { ClusterID: other.clusterId, DataID: dataIdOf(other) },
+      returnsAt: this.#returnAddresses(change, meeting, encounter),
+      forgetsAddresses: change === 'move',
+    })
+    if (listed !== undefined) {
+      memory.onListConfirmed(listed.addresses)
+      watch.replace(listed)
+    }
+    this.#hasSeenOwnServer = false
+    this.#stranded = undefined
+    this.#accepted = undefined
+    enter(other.clusterId, encounter.ownServers === 'alive' || mayLive)
+    this.#watchFormer()
+  }
+
+  /** See `Departure.returnsAt`. */
+  #returnAddresses(change: Change, { other, listed }: Meeting, encounter: Encounter): string[] | undefined {
+    const { record, lastMembers } = this.#options.memory
+    if (encounter.ownServers === 'alive' || change === 'return') return undefined
+    if (change === 'move') return listed && this.#mayNameOwnPool(listed, encounter) ? [] : undefined
+    // Only at its own addresses does the other cluster look like one server that has lost its disk.
+    if (!encounter.isAtKnownAddress) return []
+    const own = record.Servers.length > 0 ? record.Servers : lastMembers.map(addressText)
     const theirs = new Set(other.servers.map(addressText))
-    return this.#serverAddresses.size > 0 && [...this.#serverAddresses].every((address) => theirs.has(address))
+    return own.filter((address) => !theirs.has(address)).slice(0, FORMER_SERVERS_MAX)
   }
 
-  /** The servers from before a recovery may return, with the same data ID. */
-  #isRival(clusterId: string): boolean {
-    return clusterId === this.#formerId || this.#options.sightings.isRival(clusterId)
+  /** A list that names both clusters must not turn an outage into a move for good. */
+  #mayNameOwnPool({ addresses, unresolved = [] }: ResolvedList, { restOfList }: Encounter): boolean {
+    return restOfList === 'silent' && (unresolved.length > 0 || this.#options.memory.knowsAny(addresses))
   }
 
-  #hasSameData({ servers }: Refusal): boolean {
-    return servers.some(({ tags }) => tags[DATA_TAG] === this.#identity.DataID)
+  /** Like any failed member, the former servers are given up in the end. */
+  #watchFormer(): void {
+    const { list, memory, watch, reconnectTimeoutMs } = this.#options
+    const former = memory.record.Former
+    if (former === undefined) return
+    watch.start()
+    list.timers.after(reconnectTimeoutMs, () => memory.record.Former === former && memory.forgetFormerServers())
   }
+}
 
-  #hasOwnAddress({ servers }: Refusal): boolean {
-    const own =
-      this.#serverAddresses.size > 0 ? this.#serverAddresses : new Set(this.#options.remembered().map(addressText))
-    return servers.some((server) => own.has(addressText(server)))
-  }
-
-  #hasOwnServer(): boolean {
-    const { ClusterID } = this.#identity
-    return this.#options.roster.servers().some((server) => !isGone(server) && clusterOf(server) === ClusterID)
-  }
-
-  #change({ clusterId }: Refusal, isMove: boolean): void {
-    const { list, enter } = this.#options
-    const message = isMove ? 'moving to the cluster that the join addresses name' : 'following a rebuilt cluster'
-    list.log('info', message, { from: this.#identity.ClusterID, to: clusterId })
-    this.#serverAddresses.clear()
-    this.#formerId = this.#identity.ClusterID
-    enter(clusterId, isMove)
-    this.#save({ ClusterID: clusterId, DataID: '' })
-  }
-
-  #save(identity: ClusterIdentity): void {
-    if (identity.ClusterID === this.#identity.ClusterID && identity.DataID === this.#identity.DataID) return
-    this.#identity = identity
-    this.#options.save(identity)
-  }
+function dataIdOf({ servers }: Refusal): string {
+  return servers.map(({ tags }) => parseId(tags[DATA_TAG])).find(Boolean) ?? ''
 }

@@ -43,7 +43,7 @@ export interface JoinOutcome {
   /** Without this node itself. */
   accepted: number
   unreachable: number
-  refusals: Refusal[]
+  refusals: (Refusal & { from: GossipTarget })[]
 }
 
 export class Joiner {
@@ -86,7 +86,7 @@ export class Joiner {
     for (const to of addresses) {
       list.join(to, (error, refusal) => {
         if (refusal !== undefined && outcome.accepted === 0) onRefusal?.(to, refusal)
-        if (refusal !== undefined) outcome.refusals.push(refusal)
+        if (refusal !== undefined) outcome.refusals.push({ ...refusal, from: to })
         else if (error !== '') outcome.unreachable += 1
         else if (!sameAddress(to, list.options.address)) outcome.accepted += 1
         if (error === '') joined += 1

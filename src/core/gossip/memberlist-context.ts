@@ -37,6 +37,8 @@ export interface Boundary {
   onResponse(from: GossipTarget, clusterId: string): void
   /** A state is of another cluster if its live servers are, or for lack of servers, its live client agents. */
   refusal(nodes: readonly NodeState[], peer?: GossipTarget): Slices<Refusal | undefined>
+  /** An agent of another cluster joins a client agent, which may go over to that cluster before it replies. */
+  onIncomingJoin(other: Refusal, reply: () => void): void
 }
 
 /** Memberlist's callbacks, implemented by Serf. */

@@ -204,14 +204,12 @@ export class Memberlist implements MemberlistContext {
   handleStream(id: number, from: GossipAddress, message: StreamMessage): void {
     const respond = (response: StreamMessage | null) => this.#out.push({ kind: 'answer-stream', id, message: response })
     switch (message.type) {
-      case 'pushPull': {
-        respond(this.#exchanges.replyTo(message))
-        this.#exchanges.merge(message, (error, refusal) => {
+      case 'pushPull':
+        this.#exchanges.serve(message, respond, (error, refusal) => {
           if (error === '' || refusal !== undefined) return
           this.log('error', 'memberlist: Failed push/pull merge', { error, from: `${from.host}:${from.port}` })
         })
         return
-      }
       case 'ping':
         if (message.Node !== '' && message.Node !== this.options.name) {
           this.log('warn', `memberlist: Got ping for unexpected node ${message.Node}`)

@@ -5,7 +5,7 @@
 import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { Claims } from './claims.ts'
-import type { Delegate, ExchangeDone, MemberlistContext } from './memberlist-context.ts'
+import type { Delegate, ExchangeDone, MemberlistContext, Refusal } from './memberlist-context.ts'
 import { NODE_ALIVE, NODE_DEAD, NODE_LEFT, NODE_SUSPECT, type NodeState, type PushPull } from './messages.ts'
 import { type GossipTarget, OUR_VSN, sameAddress, targetOf, wireState } from './nodes.ts'
 
@@ -92,11 +92,32 @@ export class PushPullExchanger {
     })
   }
 
-  replyTo({ Join, nodes }: PushPull): PushPull {
+  /** Replies to a peer's state, and merges it. */
+  serve(remote: PushPull, respond: (reply: PushPull) => void, done: ExchangeDone): void {
+    const reply = (isForeign: boolean) => {
+      respond(isForeign ? this.#introduction(remote) : this.#replyTo(remote))
+      this.merge(remote, done)
+    }
+    const other = this.#refusalAsClient(remote)
+    if (other === undefined || !remote.Join || !this.#isAcceptable(remote)) reply(other !== undefined)
+    else this.#delegate.boundary?.onIncomingJoin(other, () => reply(this.#refusalAsClient(remote) !== undefined))
+  }
+
+  #refusalAsClient({ nodes }: PushPull): Refusal | undefined {
     const { boundary } = this.#delegate
-    const introduction = boundary?.replyToForeign
-    if (introduction !== undefined && drain(boundary!.refusal(nodes)) !== undefined)
-      return { type: 'pushPull', Join, nodes: introduction, userState: new Uint8Array() }
+    return boundary?.replyToForeign && drain(boundary.refusal(nodes))
+  }
+
+  /** Whether only its cluster ID speaks against a peer's state. */
+  #isAcceptable({ nodes }: PushPull): boolean {
+    return this.#verifyVersions(nodes) === '' && drain(this.#delegate.rejectionReason(nodes, true)) === undefined
+  }
+
+  #introduction({ Join }: PushPull): PushPull {
+    return { type: 'pushPull', Join, nodes: this.#delegate.boundary?.replyToForeign ?? [], userState: new Uint8Array() }
+  }
+
+  #replyTo({ Join, nodes }: PushPull): PushPull {
     if (!Join || this.#list.nodes.size < SHARED_REPLY_NODES_MIN) {
       const state = this.#localState(Join)
       return { ...state, nodes: state.nodes.concat(this.#challenges(nodes)) }

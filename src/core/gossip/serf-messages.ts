@@ -5,7 +5,8 @@ import type { Metrics } from '../../base/metrics/metrics.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
-import type { ClusterIdentity } from '../../model/cluster/identity.ts'
+import type { ClientRecord } from '../../model/cluster/client-record.ts'
+import type { ClientStart } from './cluster-memory.ts'
 import type { MemberlistConfig, SerfConfig } from './config.ts'
 import type { ConflictState } from './conflict.ts'
 import type { TransportEffect } from './effects.ts'
@@ -44,7 +45,7 @@ export interface SerfOptions {
   address: GossipAddress
   tags: Record<string, string>
   /** Set on a client agent, which chooses its cluster (cluster-choice.ts). A server's is among its tags. */
-  client?: { identity: ClusterIdentity; hasJoinAddresses: boolean } | undefined
+  client?: ClientStart | undefined
   /** See `firstIncarnation`; 1 by default. */
   incarnation?: number
   memberlist: MemberlistConfig
@@ -69,7 +70,7 @@ export interface SerfOptions {
 
 export type SerfInput =
   | { kind: 'packet'; from: GossipAddress; messages: readonly PacketMessage[] }
-  /** A peer opened a stream and sent this message. The next effect is `answer-stream`. */
+  /** A peer opened a stream and sent this message. It gets one `answer-stream`. */
   | { kind: 'stream-request'; id: number; from: GossipAddress; message: StreamMessage }
   | { kind: 'stream-reply'; id: number; message: StreamMessage }
   | { kind: 'stream-failed'; id: number; error: string }
@@ -83,6 +84,8 @@ export type SerfInput =
       /** `operator` by default. */
       origin?: JoinOrigin | undefined
     }
+  /** What the configured join addresses resolve to now. See `Serf.needsLookups`. */
+  | { kind: 'join-addresses'; addresses: readonly GossipAddress[]; unresolved: readonly string[] }
   /** Tries the nodes known before a restart in order until one responds. */
   | { kind: 'rejoin'; previous: readonly PreviousAddress[] }
   | { kind: 'announce-restart'; ticket: number }
@@ -115,7 +118,7 @@ export type SerfEffect =
   /** A member had this node as left or at another address, or did not know it. */
   | { kind: 'readmitted' }
   /** A client agent must remember this across a restart. */
-  | { kind: 'identity'; identity: ClusterIdentity }
+  | { kind: 'identity'; record: ClientRecord }
   /** A client agent has left its cluster for another, and must not rejoin the members that it knew. */
   | { kind: 'changed-cluster' }
   /** A live agent of another cluster is in contact with this pool. */
@@ -130,6 +133,8 @@ export interface Serf extends Core<SerfInput, SerfEffect> {
   member(name: string): SerfMember | undefined
   /** See `ClusterChoice.isStranded`. */
   readonly isStranded: boolean
+  /** See `AddressWatch.needsLookups`. */
+  readonly needsLookups: boolean
   /** This node's network coordinate. */
   coordinate(): Coordinate
   /** The coordinate in another node's last ack. */

@@ -22,7 +22,7 @@ import { Joiner } from './joiner.ts'
 import { KeyManager } from './key-manager.ts'
 import { LamportClock } from './lamport.ts'
 import { Memberlist } from './memberlist.ts'
-import type { Boundary, Delegate, Refusal } from './memberlist-context.ts'
+import type { Boundary, Delegate } from './memberlist-context.ts'
 import { type Alive, NODE_DEAD, NODE_LEFT, type NodeState, type PushPull, type SerfMessage } from './messages.ts'
 import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
@@ -224,6 +224,9 @@ export class Pool implements Serf, Delegate {
       case 'join':
         this.#join(input)
         return
+      case 'join-addresses':
+        this.#affiliation.watch.replace(input)
+        return
       case 'rejoin':
         this.#joiner.rejoin(input.previous)
         this.#reconnector.schedulePings()
@@ -289,6 +292,10 @@ export class Pool implements Serf, Delegate {
     return this.#affiliation.choice?.isStranded === true
   }
 
+  get needsLookups(): boolean {
+    return this.#affiliation.watch.needsLookups
+  }
+
   coordinate(): Coordinate {
     return this.#coordinates.own
   }
@@ -332,15 +339,9 @@ export class Pool implements Serf, Delegate {
 
   // ---- commands
 
-  #join(request: Extract<SerfInput, { kind: 'join' }>, isRepeated = false): void {
-    const { ticket, origin = 'operator' } = request
-    const choice = origin === 'configuration' ? this.#affiliation.choice : undefined
-    const onRefusal = (from: GossipTarget, other: Refusal) => choice?.onRefusal(request.addresses, from, other)
-    this.#joiner.join({ ...request, onRefusal }, (joined, message, outcome) => {
-      const pauseMs = isRepeated ? undefined : this.#affiliation.afterJoin(outcome, origin)
-      if (pauseMs !== undefined) this.#timers.after(pauseMs, () => this.#join(request, true))
-      else if (message === '') this.#out.push({ kind: 'done', ticket, joined })
-      else this.#out.push({ kind: 'refused', ticket, message })
+  #join({ ticket, origin = 'operator', ...request }: Extract<SerfInput, { kind: 'join' }>): void {
+    this.#affiliation.join(request, origin, (joined, message) => {
+      this.#out.push(message === '' ? { kind: 'done', ticket, joined } : { kind: 'refused', ticket, message })
     })
   }
 

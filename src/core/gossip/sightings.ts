@@ -15,8 +15,6 @@ export interface Sighting {
   readonly clusterId: string
   /** The agent that was last heard of. */
   agent: NamedTarget
-  /** Whether one of this agent's own servers has responded since, so that this cluster has not replaced them. */
-  isRival: boolean
   quietUntil: Instant
 }
 
@@ -25,6 +23,8 @@ export interface SightingsOptions {
   roster: Roster
   ownId(): string
   report(clusterId: string, agent: NamedTarget): void
+  /** One of this agent's own servers has responded since it heard of that cluster, which so has not replaced them. */
+  onRival(clusterId: string): void
 }
 
 export class Sightings {
@@ -40,15 +40,12 @@ export class Sightings {
     return [...this.#byId.values()].filter(({ clusterId }) => clusterId !== this.#options.ownId())
   }
 
-  isRival(clusterId: string): boolean {
-    return this.#byId.get(clusterId)?.isRival === true
-  }
-
   add(clusterId: string, agent: NamedTarget): void {
     const { list, roster } = this.#options
     const { timers } = list
-    const sighting = this.#byId.get(clusterId) ?? { clusterId, agent, isRival: false, quietUntil: timers.now }
-    sighting.agent = agent
+    const sighting = this.#byId.get(clusterId) ?? { clusterId, agent, quietUntil: timers.now }
+    // The ack of a ping to an address has no name.
+    if (agent.name !== '' || sighting.agent.name === '') sighting.agent = agent
     setNewest(this.#byId, clusterId, sighting, CLUSTERS_MAX)
     if (timers.now < sighting.quietUntil) return
     sighting.quietUntil = timers.now + REPORT_INTERVAL_MS
@@ -59,13 +56,13 @@ export class Sightings {
 
   /** An agent that has just started can hear of another cluster before it knows any of its own servers. */
   onOwnServer(server: SerfMember): void {
-    for (const sighting of this.all()) if (!sighting.isRival) this.#testRival(sighting, server)
+    for (const sighting of this.all()) this.#testRival(sighting, server)
   }
 
   #testRival(sighting: Sighting, server: SerfMember): void {
-    const { list, ownId } = this.#options
+    const { list, ownId, onRival } = this.#options
     list.ping(targetOfMember(server), (_, theirs) => {
-      if (theirs === ownId() && theirs !== sighting.clusterId) sighting.isRival = true
+      if (theirs === ownId() && theirs !== sighting.clusterId) onRival(sighting.clusterId)
     })
   }
 

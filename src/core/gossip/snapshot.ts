@@ -38,6 +38,7 @@ export class SnapshotLog {
   readonly #rejoinAfterLeave: boolean
   #clocks: Clocks = { member: 0, event: 0, query: 0 }
   #left = false
+  #atLeave: PreviousNode[] = []
 
   /** @param rejoinAfterLeave whether a node that left rejoins on restart */
   constructor(rejoinAfterLeave: boolean) {
@@ -50,6 +51,11 @@ export class SnapshotLog {
 
   get alive(): PreviousNode[] {
     return Array.from(this.#alive, ([name, address]) => ({ name, address }))
+  }
+
+  /** The live members, or if this node has left and found none since, those that it left. */
+  get lastMembers(): PreviousNode[] {
+    return this.#alive.size > 0 ? this.alive : this.#atLeave
   }
 
   /** Size above which the file should be compacted, by rewriting it with `serialize`. */
@@ -119,6 +125,7 @@ export class SnapshotLog {
     } else if (line.startsWith('not-alive: ')) this.#alive.delete(line.slice('not-alive: '.length))
     else if (line === 'leave') {
       if (this.#rejoinAfterLeave) return { level: 'info', message: 'serf: Ignoring previous leave in snapshot' }
+      this.#atLeave = this.alive
       this.#alive.clear()
       this.#clocks = { member: 0, event: 0, query: 0 }
     } else if (!line.startsWith('#') && !line.startsWith('coordinate: ')) return this.#replayClock(line)

@@ -2,7 +2,7 @@
 import { messageOf } from '../../base/message-of.ts'
 import { textOfFile } from '../../base/text/file-text.ts'
 import type { Millis } from '../../base/text/units.ts'
-import { type ClusterIdentity, parseIdentity } from '../../model/cluster/identity.ts'
+import type { ClusterIdentity } from '../../model/cluster/identity.ts'
 import type { Cancel, Disk, Host } from '../host.ts'
 
 const RETRY_MS: Millis = 30_000
@@ -23,12 +23,12 @@ export class IdentityFile {
     this.#name = name
   }
 
-  async read(): Promise<ClusterIdentity> {
+  async read<Content extends ClusterIdentity>(parse: (json: string | undefined) => Content): Promise<Content> {
     const bytes = await this.#disk.readFile(this.#name)
-    const { ClusterID, DataID } = parseIdentity(bytes && textOfFile(bytes))
-    if (bytes !== undefined && ClusterID === '')
+    const content = parse(bytes && textOfFile(bytes))
+    if (bytes !== undefined && content.ClusterID === '')
       this.#host.log.warn('ignoring a file that holds no cluster ID', { file: this.#name })
-    return { ClusterID, DataID }
+    return content
   }
 
   write(identity: Partial<ClusterIdentity>): void {

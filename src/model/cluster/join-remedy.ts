@@ -4,11 +4,17 @@ const RESET = 'An agent reads encrypt only at its first start: also rename serf/
 
 export const OTHER_CLUSTER = 'belongs to another cluster'
 export const REFUSED_OTHER_CLUSTER = `refused an agent that ${OTHER_CLUSTER}`
-export const PARTING_REMEDY =
+const LOST_DISK_REMEDY =
+  'if a server has lost its data and has started a cluster of its own, stop it, move its data_dir away, and start it with -retry-join=ADDRESS of a server that has the data'
+const PARTING_REMEDY =
   'let the retry_join of each agent name one cluster only, and give each cluster its own gossip key. To move a client agent, change its retry_join and restart it. To move a server, save a snapshot of it, and start it on an empty data_dir'
+export const CONTACT_REMEDY = `${LOST_DISK_REMEDY}. Otherwise, ${PARTING_REMEDY}`
+export const WAITING_FOR_OWN_SERVERS = "none of this agent's servers responds, but it does not follow another cluster"
+export const FOLLOW_REMEDY =
+  'start its servers. If they are lost for good, run consul join with the address of a new server at this agent'
 
 const REMEDIES: readonly [reason: string, remedy: string][] = [
-  [OTHER_CLUSTER, `two clusters cannot be merged: ${PARTING_REMEDY}`],
+  [OTHER_CLUSTER, `two clusters cannot be merged: ${CONTACT_REMEDY}`],
   [
     'No installed keys could decrypt',
     `the gossip keys differ: stop the joining agent, and set its encrypt to the key that 'consul keyring -list' shows in the cluster. ${RESET}`,

@@ -33,7 +33,7 @@ import {
 import type { JoinOrigin, SerfOptions } from '../../../core/gossip/serf-messages.ts'
 import { type Driven, drive } from '../../../host/drive.ts'
 import type { Cancel, Conn, Host, Listener, UdpPort } from '../../../host/host.ts'
-import type { ClusterIdentity } from '../../../model/cluster/identity.ts'
+import type { ClientRecord } from '../../../model/cluster/client-record.ts'
 import type { Member } from '../../../serve/backend.ts'
 import { isKeySize, SEAL_BYTES, seal } from '../../../wire/gossip/crypto.ts'
 import { decodePacket, encodeMessage, encodePacket } from '../../../wire/gossip/gossip.ts'
@@ -77,7 +77,7 @@ export interface PoolDeps {
   onMember(event: MemberEvent, member: SerfMember): void
   onUserEvent(name: string, payload: Uint8Array | null, time: number): void
   client?: SerfOptions['client']
-  onIdentity?(identity: ClusterIdentity): void
+  onIdentity?(record: ClientRecord): void
   onOtherCluster?: ReportOtherCluster
   onReadmitted?(): void
   onNameConflict?(state: ConflictState, other: GossipAddress): void
@@ -195,7 +195,10 @@ export class GossipPool {
     this.rejoin()
   }
 
-  get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded'> {
+  get serf(): Pick<
+    Serf,
+    'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded' | 'needsLookups'
+  > {
     return this.#serf
   }
 
@@ -374,7 +377,7 @@ export class GossipPool {
       case 'readmitted':
         return this.#deps.onReadmitted?.()
       case 'identity':
-        return this.#deps.onIdentity?.(effect.identity)
+        return this.#deps.onIdentity?.(effect.record)
       case 'changed-cluster':
         return snapshot?.forgetPrevious((name) => this.#serf.member(name) === undefined)
       case 'other-cluster': {

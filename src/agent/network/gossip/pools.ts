@@ -14,7 +14,6 @@ import { lanMember, wanMember } from '../../../core/gossip/members.ts'
 import { isCutOff, lanAdmissionCheck, wanAdmissionCheck } from '../../../core/gossip/pools.ts'
 import { reconnectTags } from '../../../core/gossip/reconnect.ts'
 import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../../core/gossip/serf.ts'
-import { IdentityFile } from '../../../host/disk/identity-file.ts'
 import type { Disk, Drainable, Host } from '../../../host/host.ts'
 import { onThaw } from '../../../host/wall-steps.ts'
 import type { Coordinate } from '../../../model/catalog/coordinate.ts'
@@ -23,6 +22,7 @@ import type { Member, Self } from '../../../serve/backend.ts'
 import type { JoinConfig, RuntimeConfig } from '../../config/runtime.ts'
 import { CONSUL_API_VERSION } from '../../config/version.ts'
 import { withinCidrs } from './cidrs.ts'
+import { loadClientStart } from './client-start.ts'
 import { makeFlood } from './flood.ts'
 import { type GossipPool, openPool } from './gossip.ts'
 import { type Joins, makeJoins } from './joins.ts'
@@ -131,10 +131,11 @@ export async function openPools(
   const address = { addr: lanSelf.Addr, port: lanSelf.Port }
   const ownName = new OwnName(nodeName, stopAgent)
   const reportOtherCluster = otherClusterReporter(host, () => clusterOf(lan.serf.member(nodeName)!))
+  const lanOptions = await loadPoolOptions('lan', deps, log)
   const lan: GossipPool = await openPool({
-    ...(!server && (await loadClientIdentity(deps))),
+    ...lanOptions,
+    ...(!server && (await loadClientStart(deps, lanOptions.snapshot))),
     onOtherCluster: reportOtherCluster,
-    ...(await loadPoolOptions('lan', deps, log)),
     name: nodeName,
     tags: lanTags,
     rejectionReason: lanAdmissionCheck({ nodeName, nodeId, datacenter, segment: '', address }),
@@ -246,14 +247,6 @@ function tagSetter(lan: GossipPool, initial: Record<string, string>, log: Log): 
       log.warn('failed to update the gossip tags', { error: messageOf(error) })
     })
   }
-}
-
-/** The cluster to which a client agent belonged before its restart. */
-async function loadClientIdentity({ config, host, disk, disposables }: PoolsDeps) {
-  const file = disposables.adopt(new IdentityFile(host, disk, 'serf/identity.json'), stop)
-  const { atStart, retry } = config.gossip.lan.join
-  const client = { identity: await file.read(), hasJoinAddresses: atStart.length + retry.length > 0 }
-  return { client, onIdentity: file.write.bind(file) }
 }
 
 /** Loads a pool's configured options, keyring and snapshot. */

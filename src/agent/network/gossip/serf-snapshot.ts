@@ -26,6 +26,8 @@ export interface SerfSnapshot {
   /** The state loaded at startup. */
   readonly clocks: Clocks
   readonly previous: readonly PreviousNode[]
+  /** Like `previous`, but also after a leave. */
+  readonly lastMembers: readonly PreviousNode[]
   onMember(event: MemberEvent, member: SerfMember): void
   forgetPrevious(isGone: (name: string) => boolean): void
   /** Records the pool's current Lamport clocks. Called frequently. */
@@ -58,7 +60,7 @@ export async function openSerfSnapshot(deps: SerfSnapshotDeps): Promise<SerfSnap
   const state = new SnapshotLog(deps.rejoinAfterLeave)
   const found = Buffer.from((await disk.readFile(name)) ?? []).toString()
   for (const { level, message } of state.replay(found)) log[level](message)
-  const { clocks, alive: previous } = state
+  const { clocks, alive: previous, lastMembers } = state
 
   const labels = { network: deps.pool }
   const appended = host.metrics.sample('serf.snapshot.appendLine', labels)
@@ -112,6 +114,7 @@ export async function openSerfSnapshot(deps: SerfSnapshotDeps): Promise<SerfSnap
   return {
     clocks,
     previous,
+    lastMembers,
     onMember(event, member) {
       // An agent that restarts during an outage of the servers must still know where they were.
       const isFailedClient = event === 'failed' && member.tags.role !== 'consul'

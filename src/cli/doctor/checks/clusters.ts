@@ -2,7 +2,7 @@
 import type { AgentMember } from '../../../api/index.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import { CLUSTER_TAG, idsDiffer } from '../../../model/cluster/identity.ts'
-import { PARTING_REMEDY, REFUSED_OTHER_CLUSTER } from '../../../model/cluster/join-remedy.ts'
+import { CONTACT_REMEDY, REFUSED_OTHER_CLUSTER } from '../../../model/cluster/join-remedy.ts'
 import { type Check, isAlive, reportsOf } from '../facts.ts'
 import { listOf, spanOf } from '../wording.ts'
 
@@ -20,7 +20,7 @@ export const otherClusters: Check = function* (facts) {
   const bridges = members.flatMap(({ Name, Tags }) => (Tags[CLUSTER_TAG] ? [] : Name))
   for (const [other, ofOther] of Map.groupBy(contacts, ({ Fields }) => Fields.other_cluster_id)) {
     const Evidence = ofOther.map(({ name, Fields, AgeMs }) => `${name} refused ${Fields.agent} ${spanOf(AgeMs)} ago`)
-    const remedies = [`Their servers exchange no data. To end the contact, ${PARTING_REMEDY}.`]
+    const remedies = [`Their servers exchange no data. To end the contact: ${CONTACT_REMEDY}.`]
     if (bridges.length > 0) {
       Evidence.push(`without a cluster ID, and so perhaps in both: ${listOf(bridges)}`)
       remedies.push(BRIDGE_REMEDY)
