@@ -16,19 +16,7 @@ import { queryDns } from '../../support/dns-client.ts'
 import { listenForNotices } from '../../support/notify-socket.ts'
 import { pickPorts } from '../../support/ports.ts'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
-
-/** The root exists until stdin is closed. The second directory is mounted at its /mnt. */
-const ROOT = `set -e
-mount -t tmpfs none "$0"
-cd "$0"
-mkdir changes work root
-mount -t overlay overlay -o lowerdir=/,upperdir=changes,workdir=work root
-mount -t proc proc root/proc
-mount --rbind /dev root/dev
-mount --bind "$1" root/mnt
-echo ready
-exec cat`
-const namespace = (...folders: string[]) => ['--mount', '--propagation', 'private', 'sh', '-c', ROOT, ...folders]
+import { namespace } from './isolated-root.ts'
 
 const SERVICE = `unit=/usr/lib/systemd/system/consul.service
 eval "$(sed -n 's/^Environment=//p' $unit)"
