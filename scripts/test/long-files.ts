@@ -198,4 +198,5 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/sample.test.ts',
   'test/sim/sources.test.ts',
   'test/sim/summaries.test.ts',
+  'test/sim/unseen-agents.test.ts',
 ]

@@ -3,18 +3,17 @@
  * check, failed ones get a critical check, and those that left or were reaped are deregistered. Servers are also
  * registered as instances of the `consul` service. Nothing is proposed if the catalog is up to date.
  *
- * Raft membership is in autopilot.ts. Source: Consul's agent/consul/leader.go, `reconcileMember`.
+ * nodes.ts decides when. Raft membership is in autopilot.ts. Source: Consul's agent/consul/leader.go, `reconcileMember`.
  */
 
 import { pushAll } from '../../base/data/lists.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
-import type { Instant, Millis } from '../../base/text/units.ts'
 import { NO_SERVICE, type Node, type NodeService, type RegisterRequest } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { originOf } from '../../model/catalog/origin.ts'
 import type { Command, Result } from '../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
-import { deepEqual } from '../store/catalog/same.ts'
+import { deepEqual, matchesRegistration } from '../store/catalog/same.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, nodeKey, serviceKey } from '../store/engine/tables.ts'
 
@@ -24,12 +23,8 @@ const ALIVE_OUTPUT = 'Agent alive and reachable'
 const FAILED_OUTPUT = 'Agent not live or unreachable'
 const REPLACED_OUTPUT = 'Agent replaced by another of its name'
 const RENAMED_OUTPUT = 'Agent renamed'
-/** A live agent that another has taken for failed finds a restarted server within this time. */
-const REFUTATION_MS: Millis = 2_000
-const GRACE_MARGIN_MS: Millis = 30_000
-/** Other agents may have the default `retry_interval`, whatever this server has. */
-const GRACE_MS_MIN: Millis = 60_000
-const GRACE_MS_MAX: Millis = 900_000
+const UNSEEN_OUTPUT = 'Agent registered, but not yet seen in gossip'
+const SEGMENT_META = 'consul-network-segment'
 
 export interface GossipMember {
   name: string
@@ -126,25 +121,51 @@ export function* unknownMembers(txn: ReadTxn, isKnown: (name: string) => boolean
   return names
 }
 
-type Verdict = 'wait' | 'failed' | 'reap'
+/** What the time that gossip has not known a node calls for. */
+export type Verdict = 'wait' | 'failed' | 'reap'
 
 /**
- * Judges a node of the catalog that gossip does not know. After a restore, or a restart of all servers, its agent may be
- * healthy and about to join. It keeps its health for one grace period, unless other members have seen it go, and is
- * reaped after two.
+ * Whether a registration is an agent's sync of one of its services or checks. Every agent, also Consul's, sends its
+ * node ID and built-in metadata with it, and yet asks to leave the node alone. A tool that copies such a node wants the
+ * node written, and one that adds a service to it sends neither.
  */
-export function verdictOnUnknown(
-  now: Instant,
-  since: Instant,
-  reportedGoneAt: Instant | undefined,
-  graceMs: Millis,
-): Verdict {
-  if (now - since >= 2 * graceMs) return 'reap'
-  const isKnownGone = reportedGoneAt !== undefined && now - reportedGoneAt >= REFUTATION_MS
-  return isKnownGone || now - since >= graceMs ? 'failed' : 'wait'
+export function isAgentSync({ ID, NodeMeta, SkipNodeUpdate, PeerName }: RegisterRequest): boolean {
+  return Boolean(SkipNodeUpdate && ID) && !PeerName && NodeMeta?.[SEGMENT_META] !== undefined
 }
 
-/** @param isPeer whether a node ID is in the Raft configuration */
+/** Whether no leader has seen the agent of this node in gossip, or found it failed. */
+export function isUnseen(txn: ReadTxn, name: string): boolean {
+  const check = txn.get('checks', checkKey(name, SERF_HEALTH))
+  return check === undefined || check.Output === UNSEEN_OUTPUT
+}
+
+export function isSeenAlive(txn: ReadTxn, name: string): boolean {
+  const check = txn.get('checks', checkKey(name, SERF_HEALTH))
+  return check?.Status === 'passing' && check.Output !== UNSEEN_OUTPUT
+}
+
+export function hasSerfHealth(txn: ReadTxn, name: string): boolean {
+  return txn.get('checks', checkKey(name, SERF_HEALTH)) !== undefined
+}
+
+/**
+ * Whether a registration is the leader's, and writes nothing but the serfHealth check of an existing node. That of an
+ * RPC has all its checks in `Checks`.
+ */
+export function onlySetsSerfHealth(txn: ReadTxn, body: RegisterRequest): boolean {
+  const { Node, Service, Check, Checks } = body
+  if (!body.SkipNodeUpdate || body.PeerName || Checks?.length || Check?.CheckID !== SERF_HEALTH) return false
+  if (txn.get('nodes', nodeKey(Node)) === undefined) return false
+  if (!Service) return true
+  const stored = txn.get('services', serviceKey(Node, Service.ID))
+  return stored !== undefined && matchesRegistration(stored.Service, Service)
+}
+
+/**
+ * Reconciles an agent's node that gossip does not know. One without a serfHealth check gets it, so that every later
+ * leader knows that the node has an agent.
+ * @param isPeer whether a node ID is in the Raft configuration
+ */
 export function reconcileUnknown(
   txn: ReadTxn,
   name: string,
@@ -157,14 +178,14 @@ export function reconcileUnknown(
   // Clients find the servers by this service, so those that a restore has replaced go at once.
   const isFormerServer = txn.get('services', serviceKey(name, CONSUL_SERVICE)) !== undefined && !isPeer(node.ID)
   if (verdict === 'reap' || isFormerServer) return reapMember(txn, name, self)
-  return verdict === 'failed'
-    ? failed(txn, { name: node.Node, addr: node.Address, tags: { id: node.ID } }, self)
-    : undefined
-}
-
-/** The grace period covers an agent's next `retry_join`, after it has noticed the failure and its last dial has ended. */
-export function unknownGraceMs(retryIntervalMs: Millis): Millis {
-  return Math.min(Math.max(retryIntervalMs + GRACE_MARGIN_MS, GRACE_MS_MIN), GRACE_MS_MAX)
+  const identity = { name: node.Node, addr: node.Address, tags: { id: node.ID } }
+  if (verdict === 'failed') return failed(txn, identity, self)
+  if (hasSerfHealth(txn, name)) return undefined
+  const Check = serfCheck(node.Node, 'passing', UNSEEN_OUTPUT)
+  return {
+    ...logOnly('info', 'agent has synced before joining, waiting for its gossip', node.Node),
+    command: { type: 'Register', body: { ...registration(identity, self), Check, SkipNodeUpdate: true } },
+  }
 }
 
 /** @param name a node that is no longer a gossip member */
@@ -181,7 +202,7 @@ function alive(
   const node = txn.get('nodes', nodeKey(member.name))
   const service = server === undefined ? null : consulService(member, server)
   const current = node?.Node === member.name && node.Address === member.addr && !hasDifferentId(node, member)
-  if (current && hasService(txn, member, service) && serfStatus(txn, member) === 'passing') return undefined
+  if (current && hasService(txn, member, service) && isSeenAlive(txn, member.name)) return undefined
   const check = serfCheck(member.name, 'passing', ALIVE_OUTPUT)
   const joined = logOnly('info', 'member joined, marking health alive', member.name)
   if (node === undefined || current) {

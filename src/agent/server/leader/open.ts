@@ -41,7 +41,7 @@ import { type Duty, takeLeadership } from './leadership.ts'
 import { listedServicesDuty } from './listed-services.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 import { primaryCaller } from './primary-caller.ts'
-import { countGraceInAnyRole, reconcileDuty } from './reconcile.ts'
+import { reconcileDuty } from './reconcile.ts'
 import type { ConfigReplicationDuty } from './replication.ts'
 import { replicationDuty } from './replication.ts'
 import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
@@ -112,11 +112,11 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
       named: (name) => pools.lan.serf.roster.named(name),
       reportedGoneAt: (name) => pools.lan.serf.roster.reportedGoneAt(name),
       isPeer: (id) => replica.status().configuration.servers.some((peer) => peer.id === id),
+      isCaughtUp: () => replica.isCaughtUp(),
       propose,
       log,
     }),
   )
-  disposables.defer(countGraceInAnyRole({ host, store }, catalog, () => replica.isCaughtUp()))
   const { replication, federation, aclReplication } = openReplication(agent, components, caller)
   const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
   const aclInit = new AclInitDuty({

@@ -5,6 +5,7 @@ import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { silentLog } from '../../../base/logging/log.ts'
 import { NO_METRICS } from '../../../base/metrics/metrics.ts'
+import type { SerfMember } from '../../../core/gossip/serf.ts'
 import { memoryRows } from '../../../core/store/engine/memory.ts'
 import { makeStore } from '../../../core/store/store.ts'
 import { withScheduler } from '../../../host/scheduler.ts'
@@ -35,14 +36,16 @@ async function restartedLeader(externalNodes = 0, retryIntervalMs = 30_000) {
     host: host as never,
     store,
     log: silentLog,
-    members: () => [],
-    named() {
+    members: () => state.members,
+    named(name) {
       state.lookups += 1
-      return state.members
+      return state.members.filter((member: SerfMember) => member.name === name)
     },
     reportedGoneAt: () => undefined,
     isPeer: () => false,
+    isCaughtUp: () => true,
     async propose(command: Command) {
+      if (command.type === 'Register' && command.body.Node === 'refused') throw new Error('memory is full')
       state.proposed.push(command.type === 'Register' ? command.body.Check!.Status : command.type)
       if (state.isSlow) await tick()
       return store.apply(store.applied + 1, command)
@@ -121,6 +124,18 @@ for (const [statuses, expected] of [
     assert.deepEqual(state.proposed, expected)
   })
 }
+
+test('a refused registration does not keep an unknown node passing', async () => {
+  const { state, duty, advance } = await restartedLeader()
+  duty.stop()
+  state.members = [
+    { name: 'refused', addr: '10.0.0.3', status: 'alive', tags: { dc: 'dc1', role: 'node' }, vsn: [] } as never,
+  ]
+  duty.start()
+  await duty.all()
+  await advance(60_000)
+  assert.deepEqual(state.proposed, ['critical'])
+})
 
 test('no timer outlives the leadership', async () => {
   const { duty, timers } = await restartedLeader()

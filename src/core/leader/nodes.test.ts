@@ -1,0 +1,240 @@
+/** Tests when the leader writes a node, on a real store with scripted gossip and time. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { aRegistration, aService } from '../../../test/support/cluster.ts'
+import type { RegisterRequest } from '../../model/catalog/catalog.ts'
+import { SERF_HEALTH } from '../../model/catalog/health.ts'
+import type { Command } from '../../model/command.ts'
+import type { MemberEventKind, SerfMember } from '../gossip/roster.ts'
+import { memoryRows } from '../store/engine/memory.ts'
+import { checkKey, nodeKey } from '../store/engine/tables.ts'
+import { makeStore } from '../store/store.ts'
+import { changedNodes, Nodes, type NodesInput, WRITES_MAX } from './nodes.ts'
+
+const ID = '11111111-1111-1111-1111-111111111111'
+const AGENT_META = { 'consul-network-segment': '' }
+const STATUS = { join: 'alive', update: 'alive', failed: 'failed', leave: 'left' } as const
+
+class Server {
+  readonly store = makeStore(memoryRows())
+  readonly members = new Map<string, SerfMember>()
+  /** The time and node of each proposal. */
+  readonly attempts: string[] = []
+  readonly errors: string[] = []
+  readonly core: Nodes
+  refuses = (_name: string) => false
+  lookups = 0
+  now = 0
+
+  constructor({ leads = true } = {}) {
+    const named = (name: string) => {
+      this.lookups += 1
+      return this.members.has(name) ? [this.members.get(name)!] : []
+    }
+    const sources = { named, reportedGoneAt: () => undefined, isPeer: () => false, isCaughtUp: () => true }
+    this.core = new Nodes(0, { ...sources, store: this.store }, { nodeName: 's1', datacenter: 'dc1' }, 30_000)
+    this.store.onCommit((commit) => {
+      for (const input of changedNodes(commit)) this.core.step(this.now, input)
+    })
+    if (leads) this.send({ kind: 'lead' })
+  }
+
+  apply(command: Command): void {
+    this.store.apply(this.store.applied + 1, command)
+  }
+
+  register(Node: string, fields: Partial<RegisterRequest> = {}): void {
+    const Service = aService({ ID: 'web', Service: 'web' })
+    this.apply({ type: 'Register', body: { ...aRegistration({ Node, Address: '10.0.0.1' }), Service, ...fields } })
+  }
+
+  sync(name: string): void {
+    this.register(name, { ID, NodeMeta: AGENT_META, SkipNodeUpdate: true })
+  }
+
+  /** Changes the roster, and returns the event. */
+  gossip(event: MemberEventKind, name: string): NodesInput {
+    const status = event === 'reap' ? 'failed' : STATUS[event]
+    const tags = { dc: 'dc1', role: 'node' }
+    const member = { name, addr: '10.0.0.1', port: 8301, status, tags, vsn: new Uint8Array() }
+    if (event === 'reap') this.members.delete(name)
+    else this.members.set(name, member)
+    return { kind: 'member', event, member }
+  }
+
+  send(input: NodesInput | { kind: 'tick' }): void {
+    this.core.step(this.now, input)
+    for (const effect of this.core.take()) {
+      if (effect.kind === 'scan') this.send({ kind: 'scanned', names: [...this.members.keys()] })
+      else if (effect.kind === 'write') this.#write(effect.name, effect.command)
+      else if (effect.level === 'error') this.errors.push(effect.fields.member!)
+    }
+  }
+
+  #write(name: string, command: Command): void {
+    this.attempts.push(`${this.now} ${name}`)
+    const isRefused = this.refuses(name)
+    if (!isRefused) this.apply(command)
+    this.send(isRefused ? { kind: 'failed', name, error: 'full', isConflict: false } : { kind: 'written', name })
+  }
+
+  runTo(end: number): void {
+    for (let at = this.core.wakeAt(); at !== null && at <= end; at = this.core.wakeAt()) {
+      this.now = Math.max(this.now, at)
+      this.send({ kind: 'tick' })
+    }
+    this.now = end
+  }
+
+  /** The node's serfHealth at each of these times. */
+  healthAt(name: string, ...times: number[]): string[] {
+    return times.map((time) => {
+      this.runTo(time)
+      if (this.store.read((txn) => txn.get('nodes', nodeKey(name))) === undefined) return 'absent'
+      return this.serfHealth(name)?.Status ?? 'unchecked'
+    })
+  }
+
+  serfHealth(name: string) {
+    return this.store.read((txn) => txn.get('checks', checkKey(name, SERF_HEALTH)))
+  }
+}
+
+test('an agent that syncs but never joins fails after 15 s, and is reaped', () => {
+  const server = new Server()
+  server.sync('a')
+  const health = server.healthAt('a', 14_000, 15_000, 119_000, 120_000)
+  assert.deepEqual(health, ['passing', 'critical', 'critical', 'absent'])
+})
+
+test('an agent that syncs and then joins becomes an ordinary member', () => {
+  const server = new Server()
+  server.sync('a')
+  server.runTo(5000)
+  server.send(server.gossip('join', 'a'))
+  assert.deepEqual(server.healthAt('a', 20_000, 200_000), ['passing', 'passing'])
+  assert.equal(server.serfHealth('a')?.Output, 'Agent alive and reachable')
+})
+
+test('a follower that saw the sync goes on counting when it is elected', () => {
+  const server = new Server({ leads: false })
+  server.sync('a')
+  assert.deepEqual(server.healthAt('a', 10_000), ['unchecked'])
+  server.send({ kind: 'lead' })
+  assert.deepEqual(server.healthAt('a', 15_000, 16_000), ['passing', 'critical'])
+})
+
+test('a leader that did not see the sync recognizes the check of the former one', () => {
+  const server = new Server()
+  server.sync('a')
+  server.runTo(1000)
+  server.send({ kind: 'restore' })
+  server.send({ kind: 'lead' })
+  server.send({ kind: 'scanned', names: ['a'] })
+  assert.deepEqual(server.healthAt('a', 15_000, 16_000), ['passing', 'critical'])
+})
+
+test('a follower counts no grace for a node that its leader has seen alive', () => {
+  const leader = new Server()
+  leader.send(leader.gossip('join', 'a'))
+  const server = new Server({ leads: false })
+  server.sync('a')
+  server.register('a', { Check: leader.serfHealth('a')!, SkipNodeUpdate: true })
+  server.runTo(200_000)
+  server.send({ kind: 'lead' })
+  server.send({ kind: 'scanned', names: ['a'] })
+  assert.deepEqual(server.healthAt('a', 259_000, 260_000), ['passing', 'critical'])
+})
+
+const WITHOUT_AGENT: Record<string, Partial<RegisterRequest>> = {
+  'an external node': { ID, NodeMeta: { 'external-node': 'true' }, SkipNodeUpdate: true },
+  'a synthetic node': { NodeMeta: { 'synthetic-node': 'true' }, SkipNodeUpdate: true },
+  "a copy of an agent's node": { ID, NodeMeta: AGENT_META },
+  'a copy without the ID': { NodeMeta: AGENT_META, SkipNodeUpdate: true },
+  "a peer's agent": { ID, NodeMeta: AGENT_META, SkipNodeUpdate: true, PeerName: 'other' },
+}
+for (const [title, fields] of Object.entries(WITHOUT_AGENT)) {
+  test(`${title} stays untouched`, () => {
+    const server = new Server()
+    server.register('a', { ID: fields.ID ?? '' })
+    server.register('a', fields)
+    server.runTo(300_000)
+    assert.deepEqual(server.attempts, [])
+  })
+}
+
+test('a sync does not claim an external node of the same name', () => {
+  const server = new Server()
+  server.register('a')
+  server.sync('a')
+  assert.deepEqual(server.healthAt('a', 300_000), ['unchecked'])
+})
+
+test('a sync that is committed after the failure of its agent is marked critical', () => {
+  const server = new Server()
+  server.send(server.gossip('failed', 'a'))
+  server.sync('a')
+  assert.deepEqual(server.healthAt('a', 2000), ['critical'])
+})
+
+test('an agent that restarts at the end of its leave has time for its gossip', () => {
+  const server = new Server()
+  server.send(server.gossip('leave', 'a'))
+  server.runTo(9900)
+  server.sync('a')
+  assert.deepEqual(server.healthAt('a', 11_800, 11_900), ['unchecked', 'absent'])
+})
+
+test('a refused write is retried with backoff, and holds up no other node', () => {
+  const server = new Server()
+  server.send(server.gossip('join', 'dead'))
+  server.members.clear()
+  server.gossip('join', 'new')
+  server.refuses = (name) => name === 'new'
+  server.send({ kind: 'scanned', names: ['new', 'dead'] })
+  assert.deepEqual(server.healthAt('dead', 60_000, 120_000), ['critical', 'absent'])
+  const seconds = server.attempts.flatMap((each) => (each.endsWith('new') ? Number.parseInt(each, 10) / 1000 : []))
+  assert.deepEqual(seconds, [0, 1, 3, 7, 15, 31, 61, 91])
+  assert.deepEqual(server.errors, ['new'])
+  server.refuses = () => false
+  assert.deepEqual(server.healthAt('new', 121_000), ['passing'])
+})
+
+for (const [event, expected] of [
+  ['failed', 'critical'],
+  ['leave', 'absent'],
+  ['reap', 'absent'],
+] as const) {
+  test(`the write for the event ${event} is retried until it succeeds`, () => {
+    const server = new Server()
+    server.send(server.gossip('join', 'a'))
+    server.refuses = () => server.now < 12_000
+    server.send(server.gossip(event, 'a'))
+    assert.deepEqual(server.healthAt('a', 14_000, 15_000), ['passing', expected])
+  })
+}
+
+test('writes in flight are bounded, and the others follow', () => {
+  const server = new Server()
+  const names = Array.from({ length: 2 * WRITES_MAX }, (_, i) => `n${i}`)
+  for (const name of names) server.core.step(0, server.gossip('join', name))
+  const writes = server.core.take().filter((effect) => effect.kind === 'write')
+  assert.deepEqual([writes.length, server.core.wakeAt()], [WRITES_MAX, 60_000])
+  for (const { name, command } of writes) {
+    server.apply(command)
+    server.send({ kind: 'written', name })
+  }
+  assert.ok(names.every((name) => server.healthAt(name, 0)[0] === 'passing'))
+})
+
+test('an event reads as much among many nodes as among few', () => {
+  const [few, many] = [1, 500].map((size) => {
+    const server = new Server()
+    for (let i = 0; i < size; i++) server.send(server.gossip('join', `n${i}`))
+    server.lookups = 0
+    server.send(server.gossip('failed', 'n0'))
+    assert.deepEqual(server.healthAt('n0', 30_000), ['critical'])
+    return server.lookups
+  })
+  assert.equal(many, few)
+})

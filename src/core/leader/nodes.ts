@@ -1,0 +1,433 @@
+/**
+ * The leader's view of each node: when to compare it with gossip, and when to repeat a write. reconcile.ts decides what
+ * to write. Every server runs this core, so that an election prolongs no grace period, but only the leader writes.
+ *
+ * | state | gossip | the node |
+ * |---|---|---|
+ * | `member` | lists it as alive, leaving or failed | follows the member |
+ * | `left` | lists it as left, or has just reaped it | is removed, also if it reappears |
+ * | `unknown` | does not list it, though it has an agent | keeps its health, then fails, then is removed |
+ *
+ * A name has an entry only while something is pending for it. A node without an agent never has one.
+ */
+
+import { unreachable } from '../../base/assert.ts'
+import type { Core, Tick } from '../../base/core.ts'
+import { fold } from '../../base/text/text.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
+import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
+import { Deadlines } from '../../base/time/deadlines.ts'
+import { SERF_HEALTH } from '../../model/catalog/health.ts'
+import type { Command } from '../../model/command.ts'
+import type { MemberEventKind, SerfMember } from '../gossip/roster.ts'
+import { nodeById } from '../store/catalog/catalog.ts'
+import type { ReadTxn } from '../store/engine/rows.ts'
+import { nodeKey } from '../store/engine/tables.ts'
+import type { Commit, Store } from '../store/store.ts'
+import {
+  type GossipMember,
+  hasSerfHealth,
+  isAgentSync,
+  isSeenAlive,
+  isUnseen,
+  type ReconcileSelf,
+  type Reconciliation,
+  reconcileNode,
+  reconcileUnknown,
+  type Verdict,
+} from './reconcile.ts'
+
+/** A scan repairs what others have written to a member's node. */
+const SCAN_MS: Millis = 60_000
+/** For what sends no event: peers' reports of a failure, the Raft configuration, and catching up. */
+const POLL_MS: Millis = 1_000
+/** The gossip of a live agent that is taken for gone arrives within this time of its registration, or of the report. */
+const REFUTATION_MS: Millis = 2_000
+/** An agent goes on syncing while it leaves. This outlasts the broadcast timeout and the propagation delay. */
+const LEAVE_MS: Millis = 10_000
+/** An agent that has synced has joined, so its gossip is on the way. About the time that detects a failure. */
+const UNSEEN_MS: Millis = 15_000
+const GRACE_MARGIN_MS: Millis = 30_000
+/** Other agents may have the default `retry_interval`, whatever this server has. */
+const GRACE_MS_MIN: Millis = 60_000
+const GRACE_MS_MAX: Millis = 900_000
+const RETRY: BackoffPolicy = { firstMs: 1_000, maxMs: 30_000 }
+/** A lost CAS race rarely repeats. */
+const IMMEDIATE_RETRIES = 2
+const RETRY_CONFLICT: BackoffPolicy = { ...RETRY, immediateRetries: IMMEDIATE_RETRIES }
+/** Leaves room in Raft's pipeline for requests when thousands of nodes change at once. */
+export const WRITES_MAX = 64
+/** About two milliseconds of comparing members with the catalog. */
+export const NODES_PER_SLICE = 256
+
+/** What the core reads. It reads again before each write, since agents and gossip do not wait for it. */
+export interface NodeSources {
+  store: Pick<Store, 'read'>
+  /** The members that are one node of the catalog, whose names ignore case. */
+  named(name: string): SerfMember[]
+  /** See `Roster.reportedGoneAt`. */
+  reportedGoneAt(name: string): Instant | undefined
+  /** Whether a node ID is in the Raft configuration. */
+  isPeer(id: string): boolean
+  /** Whether this server has the cluster's state. */
+  isCaughtUp(): boolean
+}
+
+export type NodesInput =
+  | { kind: 'lead' | 'follow' | 'restore' }
+  | { kind: 'member'; event: MemberEventKind; member: SerfMember }
+  /** A commit has changed a node or its serfHealth check, or was a sync of the agent with the node ID `syncedBy`. */
+  | { kind: 'commit'; name: string; syncedBy?: string }
+  | { kind: 'scanned'; names: readonly string[] }
+  | { kind: 'written'; name: string }
+  | { kind: 'failed'; name: string; error: string; isConflict: boolean }
+
+export type NodesEffect =
+  /** Must be answered with `written` or `failed`. */
+  | { kind: 'write'; name: string; command: Command }
+  /** Asks for the names of all members, and of the other nodes that have a serfHealth check. */
+  | { kind: 'scan' }
+  | { kind: 'log'; level: 'debug' | 'info' | 'warn' | 'error'; message: string; fields: Record<string, string> }
+
+type Unknown = { kind: 'unknown'; since: Instant; syncedBy: string | undefined }
+type State = { kind: 'member' } | { kind: 'left'; until: Instant } | Unknown
+
+interface Entry {
+  name: string
+  state: State
+  /** The member event that has not been written yet. */
+  event: MemberEventKind | undefined
+  /** A write in flight is `outdated` if the node must be compared again after it. */
+  write: 'none' | 'current' | 'outdated'
+  /** Consecutive failed writes. */
+  failures: number
+}
+
+const MEMBER: State = { kind: 'member' }
+
+export class Nodes implements Core<NodesInput, NodesEffect> {
+  readonly #sources: NodeSources
+  readonly #self: ReconcileSelf
+  readonly #graceMs: Millis
+  /** By folded name. */
+  readonly #entries = new Map<string, Entry>()
+  /** When the leader compares each entry next. It has none whose write is in flight. */
+  readonly #due = new Deadlines<Entry>()
+  #effects: NodesEffect[] = []
+  #now: Instant
+  #isLeading = false
+  /** No grace period begins before this server has the cluster's state. */
+  #caughtUpAt: Instant | undefined
+  #scanAt: Instant | null
+  #writes = 0
+
+  /** The grace period covers an agent's next `retry_join`, after it has noticed the failure and its last dial ended. */
+  constructor(now: Instant, sources: NodeSources, self: ReconcileSelf, retryIntervalMs: Millis) {
+    this.#now = now
+    this.#sources = sources
+    this.#self = self
+    this.#graceMs = Math.min(Math.max(retryIntervalMs + GRACE_MARGIN_MS, GRACE_MS_MIN), GRACE_MS_MAX)
+    this.#scanAt = now + POLL_MS
+  }
+
+  step(now: Instant, input: NodesInput | Tick): void {
+    this.#now = now
+    switch (input.kind) {
+      case 'lead':
+        this.#lead()
+        break
+      case 'follow':
+        this.#follow()
+        break
+      case 'restore':
+        this.#restore()
+        break
+      case 'member':
+        this.#onMember(input.event, input.member)
+        break
+      case 'commit':
+        this.#onCommit(input.name, input.syncedBy)
+        break
+      case 'scanned':
+        for (const name of input.names) this.#onScanned(name)
+        break
+      case 'written':
+      case 'failed':
+        this.#onResult(input.name, input.kind === 'failed' ? input : undefined)
+        break
+      case 'tick':
+        this.#tick()
+        break
+      default:
+        unreachable(input)
+    }
+  }
+
+  take(): NodesEffect[] {
+    const effects = this.#effects
+    this.#effects = []
+    return effects
+  }
+
+  wakeAt(): Instant | null {
+    const due = this.#writes < WRITES_MAX ? this.#due.next() : null
+    return due === null ? this.#scanAt : Math.min(due, this.#scanAt ?? due)
+  }
+
+  /** A new leader's first scan is part of establishing its leadership. */
+  #lead(): void {
+    this.#isLeading = true
+    this.#caughtUpAt ??= this.#now
+    this.#scanAt = this.#now + SCAN_MS
+    for (const entry of this.#entries.values()) this.#schedule(entry, this.#now)
+  }
+
+  #follow(): void {
+    this.#isLeading = false
+    if (this.#caughtUpAt !== undefined) this.#scanAt = null
+    this.#due.clear()
+    for (const entry of this.#entries.values()) if (entry.state.kind !== 'unknown') this.#forget(entry)
+  }
+
+  #restore(): void {
+    for (const entry of this.#entries.values()) this.#forget(entry)
+    this.#caughtUpAt = undefined
+    this.#scanAt = this.#now + POLL_MS
+  }
+
+  #onMember(event: MemberEventKind, member: SerfMember): void {
+    const { name } = member
+    // After a recovery, a member that was left behind is about to follow. It gets the grace of an unknown node.
+    if (!this.#isLeading || member.foreign === 'left-behind') {
+      this.#classify(name)
+      return
+    }
+    const entry = this.#entryOf(name)
+    entry.name = name
+    entry.state = event === 'leave' || event === 'reap' ? { kind: 'left', until: this.#now + LEAVE_MS } : MEMBER
+    entry.event = event
+    entry.failures = 0
+    this.#compare(entry)
+    const successor = event === 'failed' ? this.#otherName(member) : undefined
+    if (successor !== undefined) this.#compare(this.#entryOf(successor))
+  }
+
+  /** It only schedules, since nothing may be proposed while a commit is being published. */
+  #onCommit(name: string, syncedBy: string | undefined): void {
+    const members = this.#sources.named(name)
+    if (members.length > 0) {
+      const isGone = members.every(({ status }) => status !== 'alive')
+      if (this.#isLeading && isGone) this.#onLateCommit(name, members, syncedBy !== undefined)
+    } else if (this.#isLeading || !this.#read((txn) => isSeenAlive(txn, name))) this.#classify(name, syncedBy)
+    else {
+      // The leader knows more than this follower's gossip. If this one is elected, the grace period begins then.
+      const entry = this.#entries.get(fold(name))
+      if (entry !== undefined) this.#forget(entry)
+    }
+  }
+
+  /** The node of a member that is gone was written: by its agent's last syncs, or by its first after a restart. */
+  #onLateCommit(name: string, members: readonly SerfMember[], isSync: boolean): void {
+    const state = this.#entries.get(fold(name))?.state
+    if (state?.kind !== 'left' && !isSync) return
+    if (this.#read((txn) => txn.get('nodes', nodeKey(name))) === undefined) return
+    const entry = this.#entryOf(name)
+    // The end of the state must not shorten the wait for a restarted agent's gossip.
+    if (state?.kind === 'left' && this.#due.at(entry) === state.until) this.#due.delete(entry)
+    const hasLeftLongAgo = state?.kind !== 'left' && members.every(({ status }) => status === 'left')
+    this.#schedule(entry, this.#now + (hasLeftLongAgo ? UNSEEN_MS : REFUTATION_MS))
+  }
+
+  #onScanned(name: string): void {
+    const isMember = this.#sources.named(name).length > 0
+    if (!isMember) this.#classify(name)
+    if (!this.#isLeading) return
+    const entry = this.#entries.get(fold(name))
+    if (entry === undefined) {
+      if (isMember) this.#compare(this.#entryOf(name))
+      return
+    }
+    // Any other entry is waiting for something: a write, a backoff or an agent's gossip.
+    if (entry.state.kind === 'unknown' && entry.write === 'none' && entry.failures === 0) this.#compare(entry)
+  }
+
+  /** Makes a node `unknown` if it has an agent but no member, and ends that state otherwise. */
+  #classify(name: string, syncedBy?: string): void {
+    const known = this.#entries.get(fold(name))
+    const isMember = this.#sources.named(name).length > 0
+    const isRemovalPending = known?.event === 'reap'
+    if (isRemovalPending && !isMember) return
+    const before = known?.state.kind === 'unknown' ? known.state : undefined
+    const agent = isMember ? undefined : this.#agentOf(name, syncedBy ?? before?.syncedBy)
+    if (agent === undefined) {
+      if (known !== undefined && before !== undefined) this.#forget(known)
+      return
+    }
+    const entry = known ?? this.#entryOf(name)
+    entry.state = { kind: 'unknown', since: before?.since ?? this.#now, syncedBy: agent.syncedBy }
+    if (before !== undefined) return
+    entry.name = agent.name
+    entry.event = undefined
+    this.#schedule(entry, this.#now)
+  }
+
+  /** A sync counts only until the check exists, so that an operator who deletes the check makes the node external. */
+  #agentOf(name: string, syncedBy: string | undefined): { name: string; syncedBy: string | undefined } | undefined {
+    return this.#read((txn) => {
+      const node = txn.get('nodes', nodeKey(name))
+      if (node === undefined) return undefined
+      if (hasSerfHealth(txn, name)) return { name: node.Node, syncedBy: undefined }
+      return node.ID === syncedBy ? { name: node.Node, syncedBy } : undefined
+    })
+  }
+
+  #tick(): void {
+    if (this.#scanAt !== null && this.#scanAt <= this.#now) this.#scan()
+    for (let count = 0; count < NODES_PER_SLICE && this.#writes < WRITES_MAX; count++) {
+      const entry = this.#due.due(this.#now)
+      if (entry === undefined) return
+      this.#compare(entry)
+    }
+  }
+
+  #scan(): void {
+    if (!this.#isLeading && !this.#sources.isCaughtUp()) {
+      this.#scanAt = this.#now + POLL_MS
+      return
+    }
+    this.#caughtUpAt ??= this.#now
+    this.#scanAt = this.#isLeading ? this.#now + SCAN_MS : null
+    this.#effects.push({ kind: 'scan' })
+  }
+
+  /**
+   * Compares a node with gossip, and writes the difference. It waits for the node's write in flight: a member that
+   * returns while its failure is being committed would seem to need no change.
+   */
+  #compare(entry: Entry): void {
+    if (entry.write !== 'none' || this.#writes >= WRITES_MAX) {
+      this.#schedule(entry, this.#now)
+      return
+    }
+    this.#classify(entry.name)
+    if (!this.#entries.has(fold(entry.name))) return
+    const found = this.#read((txn) => this.#decide(txn, entry))
+    if (found !== undefined && entry.failures === 0)
+      this.#effects.push({ kind: 'log', level: found.level, message: found.message, fields: found.fields })
+    if (found?.command === undefined) {
+      this.#settle(entry)
+      return
+    }
+    this.#due.delete(entry)
+    entry.write = 'current'
+    this.#writes += 1
+    this.#effects.push({ kind: 'write', name: entry.name, command: found.command })
+  }
+
+  #decide(txn: ReadTxn, { name, state, event, failures }: Entry): Reconciliation | undefined {
+    if (state.kind === 'unknown')
+      return reconcileUnknown(txn, name, this.#verdict(txn, name, state), this.#sources.isPeer, this.#self)
+    const members = this.#sources.named(name)
+    const [first] = members
+    if (first === undefined && event !== 'reap') return undefined
+    // A former name is alive until its failure is detected. Renaming the node back would remove its services.
+    const isNews = event !== undefined && failures <= IMMEDIATE_RETRIES
+    if (!isNews && first?.status === 'alive' && this.#otherName(first) !== undefined) return undefined
+    return reconcileNode(txn, name, members.map(gossipMember), this.#self, event === 'join' ? name : undefined)
+  }
+
+  /**
+   * After a restore, or a restart of all servers, the agent of an unknown node may be healthy and about to join. It
+   * keeps its health for one grace period, unless other members have seen it go, and is reaped after two.
+   */
+  #verdict(txn: ReadTxn, name: string, { since }: Unknown): Verdict {
+    const unknownMs = this.#now - Math.max(since, this.#caughtUpAt ?? this.#now)
+    if (unknownMs >= 2 * this.#graceMs) return 'reap'
+    if (unknownMs >= (isUnseen(txn, name) ? UNSEEN_MS : this.#graceMs)) return 'failed'
+    const goneAt = this.#sources.reportedGoneAt(name)
+    return goneAt !== undefined && this.#now - goneAt >= REFUTATION_MS ? 'failed' : 'wait'
+  }
+
+  #onResult(name: string, failure: { error: string; isConflict: boolean } | undefined): void {
+    const entry = this.#entries.get(fold(name))!
+    const isOutdated = entry.write === 'outdated'
+    entry.write = 'none'
+    this.#writes -= 1
+    if (!this.#isLeading) {
+      if (entry.state.kind !== 'unknown') this.#forget(entry)
+    } else if (isOutdated) this.#compare(entry)
+    else if (failure === undefined) this.#settle(entry)
+    else this.#retry(entry, failure)
+  }
+
+  #retry(entry: Entry, { error, isConflict }: { error: string; isConflict: boolean }): void {
+    entry.failures += 1
+    const level = entry.failures === 1 && !isConflict ? 'error' : 'debug'
+    const fields = { member: entry.name, error }
+    this.#effects.push({ kind: 'log', level, message: 'failed to reconcile member', fields })
+    this.#due.set(entry, this.#now + backoffMs(isConflict ? RETRY_CONFLICT : RETRY, entry.failures))
+  }
+
+  /** The catalog has what gossip calls for. */
+  #settle(entry: Entry): void {
+    const { state } = entry
+    entry.event = undefined
+    entry.failures = 0
+    if (state.kind === 'unknown') this.#due.set(entry, this.#now + POLL_MS)
+    else if (state.kind === 'left' && this.#now < state.until) this.#due.set(entry, state.until)
+    else this.#forget(entry)
+  }
+
+  /** Has the leader compare the node at this time, or earlier if that was planned. */
+  #schedule(entry: Entry, at: Instant): void {
+    if (!this.#isLeading) return
+    if (entry.write !== 'none') entry.write = 'outdated'
+    else this.#due.set(entry, Math.min(at, this.#due.at(entry) ?? at))
+  }
+
+  #entryOf(name: string): Entry {
+    const key = fold(name)
+    const entry = this.#entries.get(key) ?? { name, state: MEMBER, event: undefined, write: 'none', failures: 0 }
+    this.#entries.set(key, entry)
+    return entry
+  }
+
+  /** An entry whose write is in flight stays until its result, so that no second write overtakes it. */
+  #forget(entry: Entry): void {
+    this.#due.delete(entry)
+    entry.state = MEMBER
+    entry.event = undefined
+    if (entry.write === 'none') this.#entries.delete(fold(entry.name))
+    else entry.write = 'outdated'
+  }
+
+  /** The other live member under whose name the catalog has this member's node ID, as after a rename. */
+  #otherName({ name, tags: { id } }: SerfMember): string | undefined {
+    const node = this.#read((txn) => (id ? nodeById(txn, id) : undefined))
+    if (node === undefined || fold(node.Node) === fold(name)) return undefined
+    const isLive = this.#sources.named(node.Node).some(({ status, tags }) => status === 'alive' && tags.id === id)
+    return isLive ? node.Node : undefined
+  }
+
+  #read<T>(query: (txn: ReadTxn) => T): T {
+    return this.#sources.store.read(query)
+  }
+}
+
+/** The inputs that a commit causes. Most commits have none. */
+export function changedNodes({ command, changes }: Commit): NodesInput[] {
+  const inputs: NodesInput[] = []
+  if (command?.type === 'Register' && isAgentSync(command.body))
+    inputs.push({ kind: 'commit', name: command.body.Node, syncedBy: command.body.ID })
+  for (const { table, before, after } of changes) {
+    if (table !== 'nodes' && table !== 'checks') continue
+    const row = (after ?? before) as { Node: string; CheckID?: string } | undefined
+    if (row !== undefined && (table === 'nodes' || row.CheckID === SERF_HEALTH))
+      inputs.push({ kind: 'commit', name: row.Node })
+  }
+  return inputs
+}
+
+function gossipMember({ name, addr, status, tags, vsn }: SerfMember): GossipMember {
+  return { name, addr, status, tags, protocolMin: vsn[0] ?? 0, protocolMax: vsn[1] ?? 0, protocolCur: vsn[2] ?? 0 }
+}

@@ -1,0 +1,44 @@
+/** An agent can sync over RPC while the leader's gossip does not know it. Its death must still take it out of DNS. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Datacenter, runIn } from './agents/datacenter.ts'
+import { Machine } from './agents/machine.ts'
+import { BOUNDS_MS } from './walk/bounds.ts'
+
+const SHARED = {
+  acl: { enabled: false },
+  connect: { enabled: false },
+  retry_join: ['192.0.2.1'],
+  ports: { grpc_tls: -1 },
+}
+const SERF_PORT = 8301
+
+test('an agent that syncs with a rebuilt server and dies before it joins leaves DNS, and a copy of its node stays', () =>
+  runIn(new Datacenter(1, { shared: SHARED }), async (dc) => {
+    await dc.send('PUT /v1/agent/service/register', { Name: 'web', Port: 80 })
+    await dc.sleep(5000)
+    const { Node } = await dc.json<{ Node: Record<string, unknown> }>('GET /v1/catalog/node/client')
+    const lost = dc.servers[0]!
+    lost.crash()
+    await dc.sleep(60_000)
+    const settings = { ...SHARED, node_name: 's1', bind_addr: lost.ip, server: true, bootstrap_expect: 1 }
+    const at = new Machine(dc.network, 7000, settings, () => {})
+    const count = async (name: string) => (await dc.resolve(`${name}.consul`, at, 2000))?.length
+    dc.machines.push(at)
+    dc.network.faults.add({ from: [dc.client], to: [at], port: SERF_PORT, loss: 1 })
+    await at.start()
+    await dc.until('the sync', async () => (await count('web.service')) === 1)
+    dc.client.crash()
+    const diedAt = dc.world.now
+    assert.doesNotMatch(await dc.send('GET /v1/agent/members', '', { at }), /"client"/)
+    const ID = '11111111-1111-1111-1111-111111111111'
+    const { Address, TaggedAddresses, Meta } = Node
+    const copy = { ID, Node: 'copy', Address, TaggedAddresses, NodeMeta: Meta, Service: { Service: 'copied' } }
+    assert.equal(await dc.send('PUT /v1/catalog/register', copy, { at }), '200 true')
+
+    await dc.until('the end of the instance', async () => (await count('web.service')) === 0)
+    assert.ok(dc.world.now - diedAt <= BOUNDS_MS.failure, `${dc.world.now - diedAt} ms`)
+    await dc.sleep(120_000)
+    assert.deepEqual([await count('client.node'), await count('copied.service')], [0, 1])
+    assert.equal(await dc.send('GET /v1/health/node/copy', '', { at }), '200 []')
+  }))
