@@ -32,6 +32,7 @@ const txn = (...ops: [verb: string, key: string][]) => ({
 })
 const intentionTxn = (Op: string) => ({ type: 'Txn', body: { Ops: [{ ...NO_TXN_OP, Intention: { Op } }] } })
 const register = (Node: string, more = {}) => ({ type: 'Register', body: { Node, Address: '127.0.0.1', ...more } })
+const SERF = { CheckID: 'serfHealth', Status: 'critical' }
 const policies = (ID: string) => ({ type: 'ACLPolicySet', body: { Policies: [{ ID, Name: ID }] } })
 
 const store = makeStore(memoryRows())
@@ -66,6 +67,13 @@ const CASES = {
   'a new service': [register('n1', { Service: { ID: 'web' } }), 'high'],
   'a new check': [register('n1', { Checks: [{ CheckID: 'c1' }, { CheckID: 'c2' }] }), 'high'],
   'a change of health': [register('N1', { Check: { CheckID: 'c1', Status: 'critical' } }), 'full'],
+  "the leader's first serfHealth of a node": [register('n1', { Check: SERF, SkipNodeUpdate: true }), 'critical'],
+  "the leader's serfHealth of a new node": [register('n2', { Check: SERF, SkipNodeUpdate: true }), 'high'],
+  "a caller's serfHealth": [register('n1', { Checks: [SERF], SkipNodeUpdate: true }), 'high'],
+  'serfHealth with a new service': [
+    register('n1', { Check: SERF, Service: { ID: 'consul' }, SkipNodeUpdate: true }),
+    'high',
+  ],
   'a new policy': [policies('p2'), 'high'],
   'a changed policy': [policies('p1'), 'full'],
   'a new session': [{ type: 'Session', body: { Op: 'create' } }, 'high'],

@@ -3,12 +3,13 @@
  * existing rows, such as health changes and revoked permissions, still commit.
  */
 import type { Limit, ReportLimit } from '../../base/limits/limits.ts'
+import { onlySetsSerfHealth } from '../../core/leader/reconcile.ts'
 import type { ReadTxn, TableName, Tables } from '../../core/store/engine/rows.ts'
 import { checkKey, configKey, kvKey, nodeKey, serviceKey, TABLES } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
-import type { Command, CommandType } from '../../model/command.ts'
+import type { Command, CommandType, Result } from '../../model/command.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
 import type { DirEntry } from '../../model/kv/kv.ts'
 import type { TxnOp } from '../../model/txn.ts'
@@ -46,9 +47,21 @@ export function limitGrowth(store: Pick<Store, 'read'>, memory: MemoryWatch, rep
   }
 }
 
+/** For a task with many writes, whose updates and deletions must go on after an addition was refused. */
+export async function resultOrMemoryFull(write: Promise<{ result: Result }>): Promise<Result | ConsulError> {
+  try {
+    return (await write).result
+  } catch (error) {
+    if (error instanceof ConsulError && error.code === 'memory-full') return error
+    throw error
+  }
+}
+
 export function isAllowed(txn: ReadTxn, command: Command, pressure: Pressure): boolean {
   if (pressure === 'normal' || pressure === 'high') return true
   if (freesSpace(command) || BOOKKEEPING.has(command.type)) return true
+  // Otherwise the instances of a dead node would stay in DNS. It is at most one small row for each node.
+  if (command.type === 'Register' && onlySetsSerfHealth(txn, command.body)) return true
   return pressure === 'full' && onlyUpdates(txn, command)
 }
 

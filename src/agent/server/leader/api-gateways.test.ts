@@ -15,6 +15,7 @@ import {
   completeEntry,
   type EntryOf,
 } from '../../../model/config-entries/config-entry.ts'
+import { ConsulError } from '../../../model/errors.ts'
 import { msOf } from '../../../model/time.ts'
 import { Writer } from '../../../wire/msgpack/msgpack.ts'
 import { encodeCommand } from '../../../wire/raft/command.ts'
@@ -105,6 +106,19 @@ test('writes each entry once, the binding first, and deletes the binding with it
 
   write(EDGE, 'delete')
   assert.deepEqual(await settle(), ['delete-cas bound-api-gateway/edge', 'upsert-with-status-cas tcp-route/one'])
+})
+
+test('a binding that is refused at the memory limit holds up no later batch', async () => {
+  const { write, read, settle, state, duty } = leader()
+  write(EDGE)
+  for (let i = 100; i < 400; i++) write(route(`r${i}`, 'db'))
+  state.beforeWrite = ({ body }) => {
+    const { Kind } = (body as ConfigEntryRequest).Entry
+    if (Kind === 'bound-api-gateway') throw new ConsulError('memory-full')
+    if (Kind === 'api-gateway') setImmediate(duty.stop)
+  }
+  await settle()
+  assert.ok(read('tcp-route', 'r399').Status.Conditions?.length)
 })
 
 test('only a condition that changes gets a new transition time', async () => {

@@ -12,9 +12,10 @@ import type { Store } from '../../../core/store/store.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import type { Command, Result } from '../../../model/command.ts'
 import type { ConfigEntryRequest } from '../../../model/config-entries/config-entry.ts'
-import { isShuttingDown } from '../../../model/errors.ts'
+import { ConsulError, isShuttingDown } from '../../../model/errors.ts'
 import { timeOf } from '../../../model/time.ts'
 import { encodeRequestAhead } from '../../../wire/structs/config-entry.ts'
+import { resultOrMemoryFull } from '../../raft/growth.ts'
 import type { Duty } from './leadership.ts'
 
 /** Writes in flight at a time; few enough not to delay other writes. */
@@ -79,22 +80,30 @@ export function apiGatewayDuty({ config, host, store, propose, olderServer, log 
       await host.scheduler.turn('background')
       if (!leading) return
     }
+    let memoryFull: ConsulError | undefined
     for (let start = 0; start < step.value.length && leading; start += BATCH) {
       heldBack = olderServer() !== undefined
       if (heldBack) return
-      await Promise.all(step.value.slice(start, start + BATCH).map(write))
+      const refusals = await Promise.all(step.value.slice(start, start + BATCH).map(write))
+      memoryFull ??= refusals.find((refusal) => refusal !== undefined)
     }
+    if (memoryFull !== undefined) throw memoryFull
   }
 
-  /** A refused write is not retried before the next change: the same state would refuse it again. */
-  async function write(request: ConfigEntryRequest): Promise<void> {
+  /**
+   * A write that the state refuses is not retried before the next change, since it would be refused again.
+   * @returns the error if memory is full, which must not hold up the other gateways
+   */
+  async function write(request: ConfigEntryRequest): Promise<ConsulError | undefined> {
     const body = { ...request, Datacenter: config.datacenter }
     await host.scheduler.run(encodeRequestAhead(body), undefined, 'background')
-    if (!leading) return
-    const { result } = await propose({ type: 'ConfigEntry', body })
-    if (result.kind !== 'failed') return
+    if (!leading) return undefined
+    const result = await resultOrMemoryFull(propose({ type: 'ConfigEntry', body }))
+    if (result instanceof ConsulError) return result
+    if (result.kind !== 'failed') return undefined
     const { Kind: kind, Name: name } = request.Entry
     log.warn('failed to update a config entry of an API gateway', { kind, name, error: result.message })
+    return undefined
   }
 
   return {

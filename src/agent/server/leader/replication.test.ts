@@ -8,6 +8,7 @@ import { memoryRows } from '../../../core/store/engine/memory.ts'
 import { makeStore } from '../../../core/store/store.ts'
 import type { Command } from '../../../model/command.ts'
 import type { ConfigEntry, ServiceDefaults } from '../../../model/config-entries/config-entry.ts'
+import { ConsulError } from '../../../model/errors.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import { replicationDuty } from './replication.ts'
 
@@ -19,7 +20,10 @@ function setup() {
   const asked: { args: Record<string, unknown>; answer(reply: object): void }[] = []
   const state = { token: 'first' }
   let index = 0
-  const propose = async (command: Command) => store.apply(++index, command)
+  async function propose(command: Command) {
+    if (command.type === 'ConfigEntry' && command.body.Entry?.Name === 'a-large') throw new ConsulError('memory-full')
+    return store.apply(++index, command)
+  }
   const duty = replicationDuty({
     config: { datacenter: 'dc2', primaryDatacenter: 'dc1' },
     host: {
@@ -60,6 +64,15 @@ function setup() {
 }
 
 suite('config entry replication', () => {
+  test('goes on after an entry that is refused at the memory limit, and reports it', async () => {
+    const { duty, records, answer, names } = setup()
+    duty.start()
+    await answer(['a-large', 'b'])
+    assert.deepEqual(names(), ['b'])
+    assert.match(records[0]!.message, /will retry/)
+    duty.stop()
+  })
+
   test('applies additions and deletions, but deletes nothing when results are filtered by ACLs', async () => {
     const { duty, records, answer, names } = setup()
     duty.start()

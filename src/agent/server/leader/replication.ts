@@ -20,6 +20,7 @@ import { ConsulError } from '../../../model/errors.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { Caller, CancelSignal, Reply } from '../../../model/rpc.ts'
 import { type Watch, watchQuery } from '../../dispatch/live/watch.ts'
+import { resultOrMemoryFull } from '../../raft/growth.ts'
 import type { Duty } from './leadership.ts'
 
 export interface ReplicationDeps {
@@ -88,12 +89,19 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   async function proposeAll(commands: readonly Command[], unblock?: Unblock): Promise<void> {
     const refused: Command[] = []
     let reason: string | undefined
+    let memoryFull: ConsulError | undefined
     for (const command of commands) {
-      const { result } = await propose(command)
+      const result = await resultOrMemoryFull(propose(command))
+      if (result instanceof ConsulError) {
+        memoryFull = result
+        continue
+      }
       if (result.kind !== 'failed') continue
       refused.push(command)
       reason ??= result.message
     }
+    // Updates and deletions have passed. Nothing is rewritten, since a deleted entry could not be created again.
+    if (memoryFull !== undefined) throw memoryFull
     if (reason === undefined) return
     if (refused.length < commands.length) return proposeAll(refused, unblock)
     const instead = unblock?.(refused)
