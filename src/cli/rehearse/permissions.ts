@@ -1,4 +1,5 @@
 /** Chooses what to ask about each token: every kind of access, at and around the names in its rules. */
+
 import { attempt } from '../../base/attempt.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import { drain, SliceCounter } from '../../base/slices.ts'
@@ -6,6 +7,7 @@ import { RESOURCES, type Resource } from '../../core/acl/authorizer.ts'
 import { collectPolicies, type Directory } from '../../core/acl/grants.ts'
 import { parseRules, type Rule } from '../../core/acl/rules.ts'
 import type { AclPolicy, AclToken } from '../../model/acl/acl.ts'
+import type { GrantKind } from '../../model/acl/grant-kinds.ts'
 import type { Planned } from './question.ts'
 import { tokenRows } from './reads.ts'
 
@@ -15,7 +17,7 @@ const PROBES_MAX = 64
 /** Consul 1.8 fails a request with one of the others. */
 const OLDEST_RESOURCES = RESOURCES.filter((each) => each !== 'mesh' && each !== 'peering')
 
-export type Token = Pick<AclToken, 'AccessorID' | 'Policies' | 'Roles' | 'ServiceIdentities' | 'NodeIdentities'>
+export type Token = Pick<AclToken, 'AccessorID' | GrantKind>
 
 interface Policy {
   rules: Rule[]

@@ -7,6 +7,7 @@
 import { quoteGo } from '../../base/go/quote.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { AclLink, AclPolicy } from '../../model/acl/acl.ts'
+import { IDENTITY_KINDS, type IdentityKind, mapGrants } from '../../model/acl/grant-kinds.ts'
 import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl/policies.ts'
 import { templatedLabel, templatedPolicy } from '../../model/acl/templates.ts'
 import type { Access, Resource } from './authorizer.ts'
@@ -88,16 +89,12 @@ function* sourcesOfHolder(holder: Grants, directory: Directory, Role: AclLink | 
     const policy = directory.policy(ID)
     if (policy !== undefined) yield source(policy, reasonOf('policy', policy.Name, ID))
   }
-  for (const identity of holder.ServiceIdentities ?? []) {
-    yield source(serviceIdentityPolicy(identity), reasonOf('service-identity', identity.ServiceName))
-  }
-  for (const identity of holder.NodeIdentities ?? []) {
-    yield source(nodeIdentityPolicy(identity), reasonOf('node-identity', identity.NodeName))
-  }
-  for (const use of holder.TemplatedPolicies ?? []) {
-    const policy = templatedPolicy(use)
-    if (policy !== undefined) yield source(policy, reasonOf('templated-policy', templatedLabel(use)))
-  }
+  const synthetic = mapGrants<[AclPolicy | undefined, Reason], IdentityKind>(holder, IDENTITY_KINDS, {
+    ServiceIdentities: (each) => [serviceIdentityPolicy(each), reasonOf('service-identity', each.ServiceName)],
+    NodeIdentities: (each) => [nodeIdentityPolicy(each), reasonOf('node-identity', each.NodeName)],
+    TemplatedPolicies: (each) => [templatedPolicy(each), reasonOf('templated-policy', templatedLabel(each))],
+  })
+  for (const [policy, reason] of synthetic) if (policy !== undefined) yield source(policy, reason)
 }
 
 const UNNAMED_RESOURCES: ReadonlySet<Resource> = new Set(['acl', 'keyring', 'mesh', 'operator', 'peering'])

@@ -4,13 +4,15 @@
  */
 
 import type { SliceCounter, Slices } from '../../base/slices.ts'
-import type {
-  AclLink,
-  AclNodeIdentity,
-  AclPolicy,
-  AclServiceIdentity,
-  AclTemplatedPolicy,
-} from '../../model/acl/acl.ts'
+import type { AclLink, AclPolicy, AclToken } from '../../model/acl/acl.ts'
+import {
+  countGrants,
+  type GrantKind,
+  IDENTITY_KINDS,
+  type IdentityKind,
+  mapGrants,
+  type PerKind,
+} from '../../model/acl/grant-kinds.ts'
 import { nodeIdentityPolicy, serviceIdentityPolicy } from '../../model/acl/policies.ts'
 import { templatedPolicy } from '../../model/acl/templates.ts'
 
@@ -20,12 +22,7 @@ const SYNTHETIC_UNITS = 16
 const SYNTHETIC_CHARS = 200
 
 /** The fields that tokens and roles share. */
-export interface Grants {
-  Policies: AclLink[] | null
-  ServiceIdentities: AclServiceIdentity[] | null
-  NodeIdentities: AclNodeIdentity[] | null
-  TemplatedPolicies?: AclTemplatedPolicy[] | null
-}
+export type Grants = Pick<AclToken, Exclude<GrantKind, 'Roles'>>
 
 export interface Directory {
   policy(id: string): AclPolicy | undefined
@@ -68,17 +65,19 @@ export function rulesLength(token: Grants & { Roles: AclLink[] | null }, directo
 }
 
 function ownRulesLength(holder: Grants, directory: Directory): number {
-  const { Policies, ServiceIdentities, NodeIdentities, TemplatedPolicies } = holder
-  const synthetic = (ServiceIdentities?.length ?? 0) + (NodeIdentities?.length ?? 0) + (TemplatedPolicies?.length ?? 0)
-  let length = SYNTHETIC_CHARS * synthetic
-  for (const { ID } of Policies ?? []) length += directory.policy(ID)?.Rules.length ?? 0
+  let length = SYNTHETIC_CHARS * countGrants(holder, IDENTITY_KINDS)
+  for (const { ID } of holder.Policies ?? []) length += directory.policy(ID)?.Rules.length ?? 0
   return length
 }
 
-function* syntheticPolicies(holder: Grants): Generator<AclPolicy | undefined> {
-  for (const identity of holder.ServiceIdentities ?? []) yield serviceIdentityPolicy(identity)
-  for (const identity of holder.NodeIdentities ?? []) yield nodeIdentityPolicy(identity)
-  for (const use of holder.TemplatedPolicies ?? []) yield templatedPolicy(use)
+const SYNTHETIC: PerKind<IdentityKind, AclPolicy | undefined> = {
+  ServiceIdentities: serviceIdentityPolicy,
+  NodeIdentities: nodeIdentityPolicy,
+  TemplatedPolicies: templatedPolicy,
+}
+
+function syntheticPolicies(holder: Grants): Generator<AclPolicy | undefined> {
+  return mapGrants(holder, IDENTITY_KINDS, SYNTHETIC)
 }
 
 export function appliesIn({ Datacenters }: AclPolicy, datacenter: string): boolean {

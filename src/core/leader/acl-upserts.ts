@@ -2,7 +2,9 @@
  * The commands that write ACL rows from the primary datacenter into a secondary. Replication skips the states in
  * between, so a row may conflict with an outdated copy of another one, as when two policies have swapped names.
  */
+
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
+import { GRANT_KINDS, grantKeys } from '../../model/acl/grant-kinds.ts'
 import { policyHash, roleHash } from '../../model/acl/hash.ts'
 import type { Command } from '../../model/command.ts'
 import { tokenByAccessor } from '../store/acl/acl.ts'
@@ -20,18 +22,9 @@ export function hasLinkedRows(
   )
 }
 
-function grantsOf({ SecretID, Policies, Roles, ServiceIdentities, NodeIdentities }: AclToken): string[] {
-  return [
-    SecretID,
-    ...[...(Policies ?? []), ...(Roles ?? [])].map(({ ID }) => ID),
-    ...(ServiceIdentities ?? []).map((each) => `service ${each.ServiceName} ${each.Datacenters ?? ''}`),
-    ...(NodeIdentities ?? []).map((each) => `node ${each.NodeName} ${each.Datacenter}`),
-  ]
-}
-
 function takesAway(copy: AclToken, update: AclToken): boolean {
-  const kept = new Set(grantsOf(update))
-  return grantsOf(copy).some((grant) => !kept.has(grant))
+  const kept = new Set(grantKeys(update, GRANT_KINDS))
+  return copy.SecretID !== update.SecretID || grantKeys(copy, GRANT_KINDS).some((grant) => !kept.has(grant))
 }
 
 /** Deletes the copies from which these updates, which cannot be stored yet, take something away. */

@@ -7,13 +7,8 @@
 import { quoteGo } from '../../base/go/quote.ts'
 import { BIND_NAME_CHARS_MAX } from '../../base/limits/table.ts'
 import type { Slices } from '../../base/slices.ts'
-import type {
-  AclBindingRule,
-  AclLink,
-  AclNodeIdentity,
-  AclServiceIdentity,
-  AclTemplatedPolicy,
-} from '../../model/acl/acl.ts'
+import type { AclBindingRule, AclTemplatedPolicy } from '../../model/acl/acl.ts'
+import type { Grant, GrantKind } from '../../model/acl/grant-kinds.ts'
 import { refused } from '../../model/errors.ts'
 import { IDENTITY_NAME, POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { templatedPolicyError } from '../acl/templated.ts'
@@ -61,13 +56,7 @@ export function bindingRuleError(rule: AclBindingRule, blank: Identity): string 
 }
 
 /** The grants of a login token. */
-export interface Bindings {
-  ServiceIdentities: AclServiceIdentity[]
-  NodeIdentities: AclNodeIdentity[]
-  Roles: AclLink[]
-  Policies: AclLink[]
-  TemplatedPolicies: AclTemplatedPolicy[]
-}
+export type Bindings = { [Kind in GrantKind]: Grant<Kind>[] }
 
 /**
  * @param rules those that match the identity

@@ -75,11 +75,14 @@ export const aclTemplatedPolicy = plainStruct('ACLTemplatedPolicy', {
 export interface AclTemplatedPolicy extends Infer<typeof aclTemplatedPolicy> {}
 
 /** The grants that generate synthetic policies. */
-const IDENTITIES = {
+export const IDENTITY_FIELDS = {
   ServiceIdentities: list(aclServiceIdentity),
   NodeIdentities: list(aclNodeIdentity),
   TemplatedPolicies: sparse(list(aclTemplatedPolicy)),
 }
+
+/** All kinds of grants (grant-kinds.ts). A role has all but `Roles`. */
+export const GRANT_FIELDS = { Policies: list(aclLink), Roles: list(aclLink), ...IDENTITY_FIELDS }
 
 export const aclToken = plainStruct('ACLToken', {
   /** The UUID that identifies the token; "" for a legacy token. */
@@ -89,9 +92,7 @@ export const aclToken = plainStruct('ACLToken', {
   /** A label for people. It need not be unique. */
   Name: onceUnknown(string),
   Description: always(string),
-  Policies: list(aclLink),
-  Roles: list(aclLink),
-  ...IDENTITIES,
+  ...GRANT_FIELDS,
   /** Legacy tokens only: "client" or "management". */
   Type: skipJson(string),
   /** Legacy tokens only. */
@@ -131,7 +132,7 @@ export const aclRole = plainStruct('ACLRole', {
   Name: always(string),
   Description: always(string),
   Policies: list(aclLink),
-  ...IDENTITIES,
+  ...IDENTITY_FIELDS,
   Hash: always(bytes),
   ...RAFT_INDEX_FIELDS,
 })

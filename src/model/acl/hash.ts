@@ -7,28 +7,27 @@ import { blake2b256 } from '../../base/bytes/blake2b.ts'
 import { bytesFromText } from '../../base/text/text.ts'
 import type { Covers } from '../field-tables.ts'
 import type { AclPolicy, AclRole, AclToken } from './acl.ts'
+import { GRANT_KINDS, type GrantHolder, type GrantKind, mapGrants, type PerKind } from './grant-kinds.ts'
 import { variableOf } from './templates.ts'
 
 const hashOf = (parts: readonly (string | undefined)[]): Uint8Array => blake2b256([bytesFromText(parts.join(''))])
 
-type Grants = Pick<AclRole, 'Policies' | 'ServiceIdentities' | 'NodeIdentities' | 'TemplatedPolicies'>
-
-function identityParts({ ServiceIdentities, NodeIdentities, TemplatedPolicies }: Grants): string[] {
-  return [
-    ...(ServiceIdentities ?? []).flatMap((each) => [each.ServiceName, ...(each.Datacenters ?? [])]),
-    ...(NodeIdentities ?? []).flatMap((each) => [each.NodeName, each.Datacenter]),
-    // Consul's input for these is not documented. It need not match: secondaries store the hash that the primary
-    // computed.
-    ...(TemplatedPolicies ?? []).map((each) => JSON.stringify([each.TemplateName, variableOf(each), each.Datacenters])),
-  ]
+const HASHED: PerKind<GrantKind, string> = {
+  Policies: ({ ID }) => ID,
+  Roles: ({ ID }) => ID,
+  ServiceIdentities: (each) => [each.ServiceName, ...(each.Datacenters ?? [])].join(''),
+  NodeIdentities: (each) => [each.NodeName, each.Datacenter].join(''),
+  // Consul's input for these is not documented. It need not match: secondaries store the hash that the primary
+  // computed.
+  TemplatedPolicies: (each) => JSON.stringify([each.TemplateName, variableOf(each), each.Datacenters]),
 }
 
-const ids = (links: { ID: string }[] | null): string[] => (links ?? []).map(({ ID }) => ID)
+const grantParts = (holder: GrantHolder) => mapGrants<string, GrantKind>(holder, GRANT_KINDS, HASHED)
 
 export function tokenHash(token: AclToken): Uint8Array {
   const name = token.Name ? JSON.stringify(token.Name) : ''
   const own = [name, token.Description, token.Type, token.Rules, token.Local ? 'local' : 'global']
-  return hashOf([...own, ...ids(token.Policies), ...ids(token.Roles), ...identityParts(token)])
+  return hashOf([...own, ...grantParts(token)])
 }
 
 export function policyHash({ Name, Description, Rules, Datacenters }: AclPolicy): Uint8Array {
@@ -36,7 +35,7 @@ export function policyHash({ Name, Description, Rules, Datacenters }: AclPolicy)
 }
 
 export function roleHash(role: AclRole): Uint8Array {
-  return hashOf([role.Name, role.Description, ...ids(role.Policies), ...identityParts(role)])
+  return hashOf([role.Name, role.Description, ...grantParts(role)])
 }
 
 // Compile-time check that no field is overlooked. A new field must be hashed above as Consul hashes it, or be excluded
@@ -45,7 +44,7 @@ type NotHashed = 'ID' | 'Hash' | 'CreateIndex' | 'ModifyIndex'
 type TokenIdentity = 'AccessorID' | 'SecretID' | 'AuthMethod' | 'ExpirationTime' | 'ExpirationTTL' | 'CreateTime'
 true satisfies Covers<
   AclToken,
-  'Name' | 'Description' | 'Type' | 'Rules' | 'Local' | 'Roles' | keyof Grants | TokenIdentity | NotHashed
+  'Name' | 'Description' | 'Type' | 'Rules' | 'Local' | GrantKind | TokenIdentity | NotHashed
 >
 true satisfies Covers<AclPolicy, 'Name' | 'Description' | 'Rules' | 'Datacenters' | 'Syntax' | NotHashed>
-true satisfies Covers<AclRole, 'Name' | 'Description' | keyof Grants | NotHashed>
+true satisfies Covers<AclRole, 'Name' | 'Description' | GrantKind | NotHashed>

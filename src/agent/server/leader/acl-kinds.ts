@@ -1,4 +1,5 @@
 /** The kinds of ACL rows that a secondary datacenter replicates: how each is listed, fetched and written. */
+
 import {
   hasLinkedRows,
   policyUpserts,
@@ -11,6 +12,7 @@ import { HIDDEN } from '../../../core/methods/acl/token.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import type { Host } from '../../../host/host.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
+import { type GrantHolder, grantKeys, IDENTITY_KINDS, type IdentityKind } from '../../../model/acl/grant-kinds.ts'
 import type { Command } from '../../../model/command.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { Caller, CancelSignal } from '../../../model/rpc.ts'
@@ -23,6 +25,8 @@ export interface Listed {
   hash: Uint8Array | null
   /** Tells a token from a later one with the same accessor: the hash does not cover the secret. */
   created?: GoTime
+  /** Consul's hash joins names without separators, so the service and the node `web` in `dc1` have the same one. */
+  identities?: string
 }
 
 /** How one type of row is listed in the primary, listed locally and written. */
@@ -100,10 +104,10 @@ export function aclKinds({ config, host, caller, tokens }: AclKindsDeps, enabled
     index: 'ReplicatedRoleIndex',
     async list(options, signal) {
       const { Index, Roles } = await caller.call('ACL.RoleList', { ...baseRequest(), ...options }, { signal })
-      return { Index, rows: (Roles ?? []).map(({ ID, Hash }) => ({ id: ID, hash: Hash })) }
+      return { Index, rows: (Roles ?? []).map(listedRole) }
     },
     *listLocal(txn) {
-      for (const { ID, Hash } of txn.prefix('acl-roles', '')) yield { id: ID, hash: Hash }
+      for (const role of txn.prefix('acl-roles', '')) yield listedRole(role)
     },
     fetch: async (RoleIDs) => (await caller.call('ACL.RoleBatchRead', { ...baseRequest(), RoleIDs })).Roles ?? [],
     isComplete: hasLinkedRows,
@@ -146,6 +150,14 @@ export function aclKinds({ config, host, caller, tokens }: AclKindsDeps, enabled
   return { policies, roles, globalTokens }
 }
 
-function listedToken(token: Pick<AclToken, 'AccessorID' | 'Hash' | 'CreateTime'>): Listed {
-  return { id: token.AccessorID, hash: token.Hash, created: token.CreateTime }
+function listedRole(role: AclRole): Listed {
+  return { id: role.ID, hash: role.Hash, identities: identitiesOf(role) }
+}
+
+function listedToken(token: Pick<AclToken, 'AccessorID' | 'Hash' | 'CreateTime' | IdentityKind>): Listed {
+  return { id: token.AccessorID, hash: token.Hash, created: token.CreateTime, identities: identitiesOf(token) }
+}
+
+function identitiesOf(holder: GrantHolder): string {
+  return grantKeys(holder, IDENTITY_KINDS).join()
 }

@@ -234,6 +234,51 @@ suite('ACL replication', () => {
     assert.deepEqual(tokens(), ['secret-of-widened'])
   })
 
+  const template = (Name: string, Datacenters: string[] | null = null) => ({
+    TemplatedPolicies: [{ TemplateID: '', TemplateName: 'builtin/service', TemplateVariables: { Name }, Datacenters }],
+  })
+  const SERVICE = { ServiceIdentities: [{ ServiceName: 'web', Datacenters: ['dc1'] }] }
+  const NODE = { NodeIdentities: [{ NodeName: 'web', Datacenter: 'dc1' }] }
+  const UPDATES = {
+    'loses a templated policy': [template('web'), {}, []],
+    "changes a template's variable": [template('web'), template('api'), []],
+    "narrows a template's datacenters": [template('web'), template('web', ['dc1']), []],
+    'loses a service identity': [SERVICE, NODE, []],
+    'loses a node identity': [NODE, SERVICE, []],
+    'keeps its templated policy': [template('web'), template('web', []), ['secret-of-t']],
+  } as const
+  for (const [name, [before, after, left]] of Object.entries(UPDATES)) {
+    test(`a waiting token that ${name} is ${left.length > 0 ? 'kept' : 'revoked'}`, async () => {
+      const { duty, primary, setToken, publish, advance, tokens } = setup()
+      primary.tokens = [{ ...token('t'), ...before }]
+      duty.start()
+      setToken('x')
+      await publish(7)
+      assert.deepEqual(tokens(), ['secret-of-t'])
+      primary.tokens = [{ ...token('t'), ...after, ...linked('never') }]
+      await publish(8)
+      await advance(2_000)
+      assert.deepEqual(tokens(), left)
+    })
+  }
+
+  test('a change of identities is replicated although the hash is the same', async () => {
+    const { duty, store, primary, setToken, publish, advance } = setup()
+    duty.start()
+    setToken('x')
+    for (const [at, identity] of [SERVICE, NODE].entries()) {
+      primary.tokens = [{ ...token('t'), ...identity }]
+      primary.roles = [{ ...role('r', 'a'), ...identity }]
+      await publish(7 + at)
+      await advance(1_000)
+    }
+    const rows = store.read((txn) => [...txn.prefix('acl-tokens', ''), ...txn.prefix('acl-roles', '')])
+    assert.deepEqual(
+      rows.map(({ NodeIdentities }) => NodeIdentities),
+      [NODE.NodeIdentities, NODE.NodeIdentities],
+    )
+  })
+
   test('a role keeps its old policies until the new ones are stored, and ends the backoff of their watch', async () => {
     const { duty, store, primary, setToken, publish, advance } = setup()
     const storedLinks = () => store.read((txn) => txn.get('acl-roles', 'r'))?.Policies

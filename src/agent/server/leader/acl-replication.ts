@@ -224,8 +224,9 @@ function wrapError(what: string): (error: unknown) => never {
   }
 }
 
-function isCopy(copy: Listed | undefined, { hash, created }: Listed): boolean {
+function isCopy(copy: Listed | undefined, { hash, created, identities }: Listed): boolean {
   if (!copy?.hash || hash === null || Buffer.compare(copy.hash, hash) !== 0) return false
+  if (copy.identities !== identities) return false
   return copy.created?.seconds === created?.seconds && copy.created?.nanos === created?.nanos
 }
 

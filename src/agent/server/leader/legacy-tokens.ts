@@ -2,10 +2,12 @@
  * Handles tokens of the legacy ACL system (before Consul 1.4, supported until 1.10). They are kept but grant nothing,
  * since their rules use another syntax. Each gets an accessor ID, as Consul 1.8 leaders assign one.
  */
+
 import type { Log } from '../../../base/logging/log.ts'
 import { type Random, uuid } from '../../../base/random.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { AclToken } from '../../../model/acl/acl.ts'
+import { countGrants, GRANT_KINDS } from '../../../model/acl/grant-kinds.ts'
 import type { Replica } from '../../raft/replica.ts'
 
 /** Maximum number of tokens per command. */
@@ -37,6 +39,6 @@ export async function upgradeLegacyTokens({ random, store, replica, log }: Legac
   )
 }
 
-function grantsNothing({ Policies, Roles, ServiceIdentities, NodeIdentities }: AclToken): boolean {
-  return [Policies, Roles, ServiceIdentities, NodeIdentities].every((list) => (list?.length ?? 0) === 0)
+function grantsNothing(token: AclToken): boolean {
+  return countGrants(token, GRANT_KINDS) === 0
 }

@@ -1,8 +1,10 @@
 /** Who holds ACL rules during a run: tokens, roles and new logins, and when each of their policies applies. */
+
 import { drain, SliceCounter } from '../../../base/slices.ts'
 import { fold } from '../../../base/text/text.ts'
 import { collectPolicies } from '../../../core/acl/grants.ts'
 import type { AclBindingRule, AclPolicy, AclRole } from '../../../model/acl/acl.ts'
+import { IDENTITY_KINDS, type IdentityKind } from '../../../model/acl/grant-kinds.ts'
 import { rowOf } from './definitions.ts'
 import { type Change, type Definition, type Fields, type Item, idOf, titleOf } from './items.ts'
 import { isInterpolated, linksOf } from './references.ts'
@@ -23,11 +25,7 @@ export interface Holder {
   isCaller?: boolean
 }
 
-interface Identities {
-  ServiceIdentities?: unknown
-  NodeIdentities?: unknown
-  TemplatedPolicies?: unknown
-}
+type Identities = { [Kind in IdentityKind]?: unknown }
 
 /** As the HTTP API lists it. */
 export interface Token extends Identities {
@@ -157,8 +155,8 @@ const fixedEnds = (name: string) => [name.slice(0, name.indexOf('$')), name.slic
 
 const NO_DIRECTORY = { policy: () => undefined, role: () => undefined }
 
-function identityGrants({ ServiceIdentities, NodeIdentities, TemplatedPolicies }: Identities | Fields): Grant[] {
-  const role = rowOf<AclRole>('role', { ServiceIdentities, NodeIdentities, TemplatedPolicies })
+function identityGrants(holder: Identities | Fields): Grant[] {
+  const role = rowOf<AclRole>('role', Object.fromEntries(IDENTITY_KINDS.map((kind) => [kind, holder[kind]])))
   const policies = drain(collectPolicies({ ...role, Roles: null }, NO_DIRECTORY, undefined, new SliceCounter()))
   return policies.map((policy) => ({ policy, when: [] }))
 }

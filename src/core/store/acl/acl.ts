@@ -24,6 +24,7 @@ import {
   MANAGEMENT_POLICY_ID,
 } from '../../../model/acl/acl.ts'
 import { EMPTY_TOKEN } from '../../../model/acl/empty-token.ts'
+import { countGrants, GRANT_KINDS, IDENTITY_KINDS } from '../../../model/acl/grant-kinds.ts'
 import { tokenHash } from '../../../model/acl/hash.ts'
 import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../../model/acl/policies.ts'
 import type { Result } from '../../../model/command.ts'
@@ -140,10 +141,7 @@ function setToken(txn: WriteTxn, index: Index, requested: AclToken, options: Tok
     throw refused(`No such auth method with Name: ${token.AuthMethod}`)
   }
   checkIdentities('Token', token)
-  const identities =
-    (token.ServiceIdentities?.length ?? 0) +
-    (token.NodeIdentities?.length ?? 0) +
-    (token.TemplatedPolicies?.length ?? 0)
+  const identities = countGrants(token, IDENTITY_KINDS)
   if (options.prohibitUnprivileged && policies.found + roles.found + identities === 0) {
     throw refused('Token has no privileges')
   }
@@ -188,9 +186,7 @@ function deleteToken(txn: WriteTxn, index: Index, token: AclToken): void {
 
 function usesNewFields(token: AclToken): boolean {
   return (
-    [token.Policies, token.Roles, token.ServiceIdentities, token.NodeIdentities, token.TemplatedPolicies].some(
-      (list) => (list?.length ?? 0) > 0,
-    ) ||
+    countGrants(token, GRANT_KINDS) > 0 ||
     token.Type === '' ||
     token.ExpirationTime !== null ||
     token.ExpirationTTL !== 0 ||
