@@ -16,6 +16,7 @@ import type { AclConfig } from '../config/blocks/acl.ts'
 import { changeDigest } from './change-feed.ts'
 import { type LocalAcls, RemoteResolver } from './remote-resolver.ts'
 import type { ResolvedToken } from './resolved-token.ts'
+import { WithheldTokenError } from './withheld-token.ts'
 
 const SECRET = 'a-secret'
 const TTL = 10_000
@@ -389,6 +390,12 @@ suite('remote token resolver, under a flood', () => {
       servers.failure = new ConsulError(code)
       await assert.rejects(find('invented'), { code })
     }
+  })
+
+  test('a withheld token does not get the down policy', async () => {
+    const { servers, find } = setup({ downPolicy: 'allow' })
+    servers.failure = new WithheldTokenError()
+    await assert.rejects(find('invented'), { code: 'no-leader' })
   })
 
   test('bounds the lookups of unknown tokens, and still refreshes a known one', async () => {

@@ -29,6 +29,7 @@ import { type CompileQueue, compileQueue } from './compile-queue.ts'
 import { applyChanges, type InheritedToken, type InheritedTokens, type TokenRows } from './inherited-tokens.ts'
 import { type AclRows, expiryOf, type ResolvedToken, RevocableToken, UNRESTRICTED } from './resolved-token.ts'
 import { type CacheEntry, TtlCache } from './ttl-cache.ts'
+import { WithheldTokenError } from './withheld-token.ts'
 
 /** Maximum number of entries in each cache (tokens, policies, roles). */
 const CACHE_SIZE_MAX = 10_240
@@ -446,7 +447,7 @@ export class RemoteResolver {
         throw error
       }
       // Any caller can cause a refusal, so it must not earn what the down policy grants.
-      const isRefused = REFUSALS.some((code) => isCode(error, code))
+      const isRefused = error instanceof WithheldTokenError || REFUSALS.some((code) => isCode(error, code))
       log[isRefused ? 'debug' : 'error']('Error resolving token', { error: messageOf(error) })
       const before = this.#resolvedTokens.get(secret)
       const extendsCache = acl.downPolicy === 'extend-cache' || acl.downPolicy === 'async-cache'

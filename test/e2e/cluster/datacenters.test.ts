@@ -163,4 +163,15 @@ suite('federated datacenters', { timeout: 240_000 }, () => {
     await all.until('the replicators have tried', async () => reached() >= before + 6 || !(await isKept()))
     assert.ok(await isKept())
   })
+
+  test('that server, still without a leader, sends no unknown token to another datacenter', async () => {
+    const unknown = '5d0c3f0e-7b1a-4c59-9e0d-2f6a8b4c1d77'
+    const withheld = /No cluster leader: this server cannot tell whether the token is local/
+    for (const token of [MANAGEMENT, '']) await responds(first, 200, '/v1/catalog/nodes?dc=dc2', token)
+    for (const path of ['/v1/catalog/nodes', '/v1/snapshot', '/v1/acl/token/self']) {
+      const { status, body } = await first.request('GET', `${path}?dc=dc2`, undefined, unknown)
+      assert.equal(status, 500, path)
+      assert.match(String(body), withheld, path)
+    }
+  })
 })

@@ -10,6 +10,7 @@ import type { Cancel, Host } from '../../../host/host.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Caller, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
+import { WithheldTokenError } from '../../acl/withheld-token.ts'
 
 /** The next target is called too if a target has been silent for this long. */
 export const STAGGER_MS: Millis = 500
@@ -52,7 +53,7 @@ export function callTargets<R>(
     cancelStagger = host.wake(host.now() + STAGGER_MS, callNext)
     call(target, calls).then(
       (reply) => onSettled(target, reply),
-      (error: unknown) => (error instanceof ConsulError ? onSettled(target, undefined) : reject(error)),
+      (error: unknown) => (isTargetFailure(error) ? onSettled(target, undefined) : reject(error)),
     )
   }
 
@@ -83,6 +84,11 @@ export function callTargets<R>(
     unfollow()
     calls.abort()
   })
+}
+
+/** A withheld token fails the query: its targets were not asked, so an empty result would be wrong. */
+function isTargetFailure(error: unknown): boolean {
+  return error instanceof ConsulError && !(error instanceof WithheldTokenError)
 }
 
 export async function failOver<M extends Method>(

@@ -2,11 +2,14 @@
 
 import type { Disposables } from '../../../base/disposables.ts'
 import { stop } from '../../../base/disposables.ts'
+import { secretsEqual } from '../../../base/logging/secrets.ts'
 import type { Env } from '../../../core/methods/table.ts'
 import type { Host } from '../../../host/host.ts'
 import { refused } from '../../../model/errors.ts'
 import type { Args, CallContext, Method, Reply } from '../../../model/rpc.ts'
+import { serverManagementToken } from '../../acl/resolver.ts'
 import type { AgentTokens } from '../../acl/tokens.ts'
+import { TOKEN_KINDS } from '../../config/blocks/acl.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
 import { withGrpcMethods } from '../../network/rpc/grpc-calls.ts'
@@ -90,8 +93,14 @@ export function openForwarding(
     if (datacenter === primaryDatacenter) return 'all'
     return acl.tokenReplication && tokens.get('replication') !== '' ? 'local' : 'none'
   }
-  const enabled = () => acl.enabled && writableTokens() !== 'none'
-  const localTokens = makeLocalTokens({ datacenter, store, replica, pool, enabled })
+  // A server that lacks the replication token creates no local tokens, but the other servers may.
+  const hasReplicatedTokens = () => acl.tokenReplication && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
+  const enabled = () => acl.enabled && (writableTokens() !== 'none' || hasReplicatedTokens())
+  function isOwn(secret: string): boolean {
+    const own = [...TOKEN_KINDS.map((kind) => tokens.get(kind)), acl.initialManagement, serverManagementToken(store)]
+    return own.some((each) => secretsEqual(each, secret))
+  }
+  const localTokens = makeLocalTokens({ datacenter, store, replica, pool, enabled, isOwn })
 
   const writes = config.dev ? undefined : new IdentifiedWrites(host, features)
 

@@ -193,7 +193,9 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     const { Datacenter: datacenter, Index: clientIndex, Token: token } = request
     call.activity?.identify(token)
     if (datacenter !== '' && datacenter !== config.datacenter) {
-      const Token = await deps.localTokens.outgoingToken(token)
+      const Token = await deps.localTokens.outgoingToken(token).catch((error: unknown) => {
+        throw new GrpcError(GRPC.unknown, messageOf(error))
+      })
       const outgoing = Token === token ? message : encode(subscribeRequest, { ...request, Token })
       return forwarding.forward(call, request, outgoing)
     }
