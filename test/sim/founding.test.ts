@@ -169,6 +169,48 @@ const SCENARIOS = {
       await site.serves('a', ...pair)
     }),
 
+  'a server in bootstrap mode whose only join address is its own name does not search': () =>
+    runIn(new Site(1), async (site) => {
+      for (const machine of site.machines) machine.powerOff()
+      const at = site.add('new', { server: true, bootstrap: true, retry_join: ['self.test'] })
+      site.network.names.set('self.test', [at.ip])
+      await at.start()
+      await site.sleep(1000)
+      assert.equal(await site.send('GET /v1/status/peers', '', { at }), `200 ["${at.ip}:8300"]`)
+    }),
+
+  'a wiped server in bootstrap mode joins its living cluster by a name that resolves late': () =>
+    runIn(new Site(3), async (site) => {
+      await site.saveWith('a')
+      await site.sleep(1000)
+      site.servers[0]!.crash()
+      site.network.names.set('servers.test', [])
+      const wiped = site.add('new', {
+        server: true,
+        bootstrap: true,
+        retry_join: ['servers.test'],
+        bind_addr: '192.0.2.99',
+      })
+      await wiped.start()
+      await site.sleep(8000)
+      site.network.names.set('servers.test', [site.servers[1]!.ip])
+      await site.serves('a', wiped)
+    }),
+
+  'a prepared server counts neither its own name, nor a name beside its address': () =>
+    runIn(new Site(3), async (site) => {
+      const archive = await site.saveWith('a')
+      for (const machine of site.machines) machine.powerOff()
+      for (const { name, ip } of site.servers) site.network.names.set(`${name}.test`, [ip])
+      const retry_join = site.servers.flatMap(({ name, ip }) => [`${name}.test`, ip])
+      const fresh = site.servers.slice(0, 2).map((each) => site.successor(each, { retry_join }))
+      for (const server of fresh) await server.prepare(archive)
+      await fresh[0]!.start()
+      await site.assertNoCluster(fresh[0]!)
+      await fresh[1]!.start()
+      await site.serves('a', ...fresh)
+    }),
+
   'a new leader does not prolong the health of a node that was lost with the servers': () =>
     runIn(new Site(3), async (site) => {
       const path = `GET /v1/health/node/${site.client.name}`

@@ -57,6 +57,8 @@ export class JoinTargets {
   async *#resolve(addresses: readonly string[]): AsyncGenerator<Address> {
     const { config, host } = this.#deps
     const port = this.#pool === 'lan' ? config.ports.serfLan : config.ports.serfWan
-    for (const address of addresses) yield* (await resolveJoin(host, address, port)).at
+    // The lookups run together, so that their timeouts do not add up.
+    const lookups = addresses.map((address) => resolveJoin(host, address, port))
+    for (const lookup of lookups) yield* (await lookup).at
   }
 }

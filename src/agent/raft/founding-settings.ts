@@ -1,7 +1,7 @@
 /** What a server's configuration and enrollment say about founding a cluster. */
-import { joinHostPort } from '../../base/net/host-port.ts'
 import type { GossipAddress } from '../../core/gossip/nodes.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { distinctAddresses, isOwnAddress, parseJoin } from '../network/gossip/addresses.ts'
 
 export interface FoundingEnrollment {
   /** This is the first start after `consul cluster init`. */
@@ -24,34 +24,30 @@ export function expectedServers({ config, enrollment }: FoundingSettings): numbe
   return config.bootstrap || enrollment?.hasPermit ? 1 : config.bootstrapExpect
 }
 
-/** The addresses at which a cluster may exist already. */
+/** The entries at which a cluster may exist already. A name among them may still turn out to be this server's own. */
 export function searchAddresses({ config, enrollment }: FoundingSettings): string[] {
-  const { advertiseAddr, ports, gossip } = config
-  const own = [advertiseAddr, joinHostPort(advertiseAddr, ports.serfLan)]
-  const all = new Set([...gossip.lan.join.atStart, ...gossip.lan.join.retry, ...(enrollment?.otherServers() ?? [])])
-  return [...all].filter((address) => !own.includes(address))
+  const { atStart, retry } = config.gossip.lan.join
+  const all = new Set([...atStart, ...retry, ...(enrollment?.otherServers() ?? [])])
+  return [...all].filter((entry) => !isOwnAddress(config, parseJoin(entry, config.ports.serfLan)))
 }
 
 /**
- * How many servers a prepared one must reach, including itself. If no setting gives a number, that is a majority of those
- * that it knows of, since the rest may have been prepared too.
- * @param resolved the addresses behind the join addresses, once they have been looked up
+ * How many servers a prepared one must reach, including itself, if no setting gives a number. That is a majority of
+ * those that it knows of, since the rest may have been prepared too.
+ * @param entries the addresses behind each join address. One that does not resolve counts as one server.
  */
-export function seedQuorum(settings: FoundingSettings, resolved: readonly GossipAddress[] = []): number {
-  if (expectedServers(settings) > 0) return 1
-  // The lists may spell one address differently.
-  const { config, enrollment } = settings
-  const listed = Math.max(searchAddresses({ config }).length, enrollment?.otherServers().length ?? 0)
-  const others = Math.max(listed, countOtherServers(config, resolved))
+export function seedQuorum({ config, enrollment }: FoundingSettings, entries: readonly GossipAddress[][]): number {
+  const addresses = distinctAddresses(entries.flatMap((entry) => inOneFamily(entry, config.advertiseAddr)))
+  const resolved = addresses.filter((address) => !isOwnAddress(config, address)).length
+  const unresolved = entries.filter((entry) => entry.length === 0).length
+  const others = Math.max(resolved + unresolved, enrollment?.otherServers().length ?? 0)
   return Math.floor((others + 1) / 2) + 1
 }
 
-/** Only this server's address family counts, since a name can have an address of each family per server. */
-function countOtherServers({ advertiseAddr, ports }: RuntimeConfig, addresses: readonly GossipAddress[]): number {
-  const sameFamily = addresses.filter(({ host }) => host.includes(':') === advertiseAddr.includes(':'))
-  const others = new Set(sameFamily.map(({ host, port }) => joinHostPort(host, port)))
-  others.delete(joinHostPort(advertiseAddr, ports.serfLan))
-  return others.size
+/** A name can have an address of each family per server. This server's own family is preferred. */
+function inOneFamily(addresses: GossipAddress[], own: string): GossipAddress[] {
+  const sameFamily = addresses.filter(({ host }) => host.includes(':') === own.includes(':'))
+  return sameFamily.length > 0 ? sameFamily : addresses
 }
 
 /** Whether an empty server has nobody to ask, and so need not wait for gossip to start. */

@@ -1,43 +1,38 @@
 /**
  * Runs while a server's log is empty: looks for other servers, asks them what they have, and founds a cluster or leaves
- * that to another. The decision is in core/leader/founding.ts.
+ * that to another. It performs the effects of core/leader/founder.ts.
  */
 import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { Instant, Millis } from '../../base/text/units.ts'
+import { joinHostPort } from '../../base/net/host-port.ts'
+import type { Millis } from '../../base/text/units.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { contestedServers, type ServerIdentity, serverOf } from '../../core/leader/autopilot.ts'
 import {
-  decideFounding,
-  type FoundingDecision,
-  type SurveyedServer,
-  type WaitReason,
-} from '../../core/leader/founding.ts'
+  type Contact,
+  Founder,
+  type FounderEffect,
+  type FounderInput,
+  type FounderNotice,
+} from '../../core/leader/founder.ts'
+import type { SurveyedServer, WaitReason } from '../../core/leader/founding.ts'
 import type { Server } from '../../core/raft/messages.ts'
+import { type Driven, drive } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
-import { sleep } from '../../host/sleep.ts'
-import { Cancellation } from '../../model/cancellation.ts'
 import { CLUSTER_TAG } from '../../model/cluster/identity.ts'
 import { refused } from '../../model/errors.ts'
 import { isDiscovery } from '../config/blocks/auto-join.ts'
+import { distinctAddresses, isOwnAddress, resolveJoin } from '../network/gossip/addresses.ts'
 import type { Pools } from '../network/gossip/pools.ts'
 import type { Pool } from '../network/rpc/pool.ts'
 import { expectedServers, type FoundingSettings, searchAddresses, seedQuorum } from '../raft/founding-settings.ts'
 import type { RaftState } from '../raft/open.ts'
 
-/** The pause between two surveys, and between two attempts at the join addresses. */
-const RETRY_MS: Millis = 1_000
-const SEARCH_TRIES = 3
-/** Outlasts the timeout of one join. */
-const SEARCH_MS_MAX: Millis = 15_000
-/** How long the lookup of the join addresses is retried if it finds nothing, and the pause between its attempts. */
-const LOOKUP_MS_MAX: Millis = 30_000
-const LOOKUP_RETRY_MS: Millis = 3_000
+/** A name that hangs must leave the search time for the other join addresses. */
+const LOOKUP_MS: Millis = 7_000
 const CALL_MS: Millis = 2_000
 const PING_MS: Millis = 750
-/** An unchanged reason to wait is logged again after this time. */
-const REMINDER_MS: Millis = 30_000
 
 const WAITING: Record<WaitReason, ['info' | 'warn' | 'error', string]> = {
   silent: ['warn', 'not starting a cluster until these servers respond or fail, since they may have one'],
@@ -55,13 +50,20 @@ const WAITING: Record<WaitReason, ['info' | 'warn' | 'error', string]> = {
     'not starting a cluster, because these servers were prepared from another snapshot than this one: stop those with the wrong snapshot, and empty their data directories',
   ],
 }
-const NO_PERMIT =
-  'not starting a cluster: the data directory is empty, but this configuration has been used before or is a copy, so its cluster may still run'
+const NOTICES: Record<FounderNotice, ['info' | 'warn', string]> = {
+  searching: ['info', 'looking for an existing cluster at the join addresses before starting a new one'],
+  unresolved: ['warn', 'not starting a cluster yet, because the join addresses do not resolve'],
+  'still-unresolved': ['warn', 'the join addresses still do not resolve, so each counts as one server'],
+  'no-permit': [
+    'warn',
+    'not starting a cluster: the data directory is empty, but this configuration has been used before or is a copy, so its cluster may still run',
+  ],
+}
 const NO_PERMIT_REMEDY =
   'to rejoin, start with -retry-join=ADDRESS of a running server; to recover, use consul snapshot restore -data-dir; for a new, empty cluster, start once with -bootstrap'
 
 export interface FoundingDeps extends FoundingSettings {
-  host: Pick<Host, 'now' | 'wake' | 'log'>
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'log' | 'lookup'>
   stopAgent(failure: Error): void
   disposables: Disposables
 }
@@ -80,114 +82,96 @@ export function startFounding(agent: FoundingDeps, components: FoundingServer): 
   // With a leader, the log is durable, so a crash cannot leave the server with neither a log nor a permit.
   if (enrollment !== undefined) replica.onRole(({ leader }) => leader !== null && void enrollment.spendPermit())
   if (replica.status().lastIndex > 0) return
-  disposables.adopt(new Founding(agent, components), stop).run().catch(agent.stopAgent)
+  disposables.adopt(new Founding(agent, components), stop).start()
 }
 
 class Founding {
   readonly #deps: FoundingDeps & FoundingServer
   readonly #log: Log
-  readonly #stopped = new Cancellation()
-  /** Aborted when a server's membership changes. */
-  #view = new Cancellation()
-  #reported: { text: string; at: Instant } | undefined
-  #isSearching = false
+  readonly #driven: Driven<FounderInput>
+  #isStopped = false
   #callError = ''
 
   constructor(agent: FoundingDeps, components: FoundingServer) {
+    const { host, stopAgent } = agent
     this.#deps = { ...agent, ...components }
-    this.#log = agent.host.log.named('server')
-    components.pools.onMember('lan', (_, { tags }) => tags.role === 'consul' && this.#view.abort())
+    this.#log = host.log.named('server')
+    const founder = new Founder(host.now(), {
+      expected: expectedServers(agent),
+      isPrepared: components.raft.seed.id !== '',
+      hasJoinAddresses: searchAddresses(agent).length > 0,
+    })
+    this.#driven = drive(founder, host, (effect) => void this.#perform(effect).catch(stopAgent))
+  }
+
+  start(): void {
+    const { pools, raft } = this.#deps
+    const seed = raft.seed.id
+    if (seed !== '') this.#log.info('the data directory was prepared from a snapshot', { seed })
+    pools.onMember('lan', (_, { tags }) => tags.role === 'consul' && this.#driven.send({ kind: 'servers-changed' }))
+    this.#driven.sendNow({ kind: 'servers-changed' })
   }
 
   stop(): void {
-    this.#stopped.abort()
-    this.#view.abort()
+    this.#isStopped = true
+    this.#driven.stop()
   }
 
-  async run(): Promise<void> {
-    const { host, config, raft } = this.#deps
-    const isPrepared = raft.seed.id !== ''
-    const expected = expectedServers(this.#deps) || Number(isPrepared)
-    if (expected === 0) return this.#explainMissingPermit()
-    if (isPrepared) this.#log.info('the data directory was prepared from a snapshot', { seed: raft.seed.id })
-    const overdueAt = host.now() + SEARCH_MS_MAX
-    let quorum = seedQuorum(this.#deps)
-    // Names are looked up only once a join has shown that they resolve.
-    let isQuorumFinal = quorum === 1
-    if (expected === 1 && quorum === 1) void this.#search()
-    else if (isPrepared) void this.#announceSeed()
-    for (let wasStable = false; this.#isPending(); wasStable = !this.#view.aborted) {
-      this.#view = new Cancellation()
-      const servers = await this.#survey()
-      const self = servers.find(({ name }) => name === config.nodeName)
-      if (self === undefined || !this.#isPending()) return
-      const isOverdue = host.now() >= overdueAt
-      const decision = decideFounding({
-        self,
-        others: servers.filter((each) => each !== self),
-        expected,
-        quorum,
-        isOverdue,
-      })
-      // Prepared servers that start together must have heard of each other before one of them founds.
-      const isSettling = isPrepared && servers.length > 1 && !wasStable
-      const mayFindMore = this.#view.aborted || isSettling || (this.#isSearching && !isOverdue)
-      if (decision.kind === 'join') return this.#join(decision.server)
-      if (decision.kind === 'refuse') throw otherDataError(decision.server, config.dataDir)
-      if (decision.kind !== 'found') this.#explain(decision, quorum)
-      else if (!isQuorumFinal) {
-        quorum = await this.#resolvedQuorum()
-        isQuorumFinal = true
-      } else if (!mayFindMore) return this.#found(decision.servers)
-      await sleep(host, RETRY_MS, this.#view)
+  async #perform(effect: FounderEffect): Promise<void> {
+    const { config, raft } = this.#deps
+    // A leader may have reached this server in the meantime.
+    if (this.#isStopped || raft.replica.status().lastIndex > 0) return this.stop()
+    switch (effect.kind) {
+      case 'search':
+      case 'announce':
+        return this.#driven.sendNow({ kind: 'contacted', contact: await this.#contact(effect.kind) })
+      case 'count':
+        return this.#count()
+      case 'survey': {
+        const servers = await this.#survey()
+        const self = servers.find(({ name }) => name === config.nodeName)
+        if (self === undefined) return this.stop()
+        const others = servers.filter((each) => each !== self)
+        return this.#driven.sendNow({ kind: 'surveyed', self, others, error: this.#callError })
+      }
+      case 'notice':
+        return this.#notice(effect.notice)
+      case 'explain':
+        return this.#explain(effect)
+      case 'found':
+        return this.#found(effect.servers)
+      case 'join':
+        return this.#join(effect.server)
+      case 'refuse':
+        throw otherDataError(effect.server, config.dataDir)
     }
   }
 
-  #isPending(): boolean {
-    return !this.#stopped.aborted && this.#deps.raft.replica.status().lastIndex === 0
+  /** Makes one attempt at the join addresses, without those that lead to this server. */
+  async #contact(purpose: 'search' | 'announce'): Promise<Contact> {
+    const { config, host, pools } = this.#deps
+    const hasMetServer = () => this.#liveServers().length > 1
+    if (purpose === 'announce' && hasMetServer()) return 'met-server'
+    const entries = searchAddresses(this.#deps)
+    const plain = entries.filter((entry) => !isDiscovery(entry))
+    const found = await Promise.all(plain.map((entry) => resolveJoin(host, entry, config.ports.serfLan, LOOKUP_MS)))
+    const others = distinctAddresses(found.flatMap(({ at }) => at)).filter((each) => !isOwnAddress(config, each))
+    const targets = others.map((each) => joinHostPort(each.host, each.port))
+    if (purpose === 'search') targets.push(...entries.filter(isDiscovery))
+    if (targets.length > 0 && !this.#isStopped) {
+      await (purpose === 'search' ? pools.tryJoin(targets) : pools.lan.join(targets).catch(() => {}))
+    }
+    if (hasMetServer()) return 'met-server'
+    if (found.some(({ at }) => at.length === 0)) return 'unresolved'
+    return targets.length === 0 ? 'only-self' : 'no-server'
   }
 
   /** One DNS name or cloud auto-join can stand for all servers. */
-  async #resolvedQuorum(): Promise<number> {
-    const { config, host, pools } = this.#deps
-    const addresses = searchAddresses({ config })
-    const overdueAt = host.now() + LOOKUP_MS_MAX
-    while (addresses.length > 0 && this.#isPending()) {
-      const resolved = await pools.resolveJoins(addresses, config.ports.serfLan)
-      if (resolved.length > 0) return seedQuorum(this.#deps, resolved)
-      if (host.now() >= overdueAt) {
-        this.#log.warn('the join addresses still do not resolve, so each counts as one server')
-        break
-      }
-      this.#report('warn', 'not starting a cluster yet, because the join addresses do not resolve', {})
-      await sleep(host, LOOKUP_RETRY_MS, this.#stopped)
-    }
-    return seedQuorum(this.#deps)
-  }
-
-  /** The configured retries are too far apart to wait for. */
-  async #search(): Promise<void> {
-    const { host, pools } = this.#deps
-    const addresses = searchAddresses(this.#deps)
-    if (addresses.length === 0) return
-    this.#isSearching = true
-    this.#log.info('looking for an existing cluster at the join addresses before starting a new one')
-    for (let tries = 1; this.#isPending(); tries++) {
-      await pools.tryJoin(addresses)
-      if (tries === SEARCH_TRIES || this.#liveServers().length > 1) break
-      await sleep(host, RETRY_MS, this.#stopped)
-    }
-    this.#isSearching = false
-    this.#view.abort()
-  }
-
-  /** Empty servers that lack this one's address would found a cluster before the next configured retry. */
-  async #announceSeed(): Promise<void> {
-    const { host, pools } = this.#deps
-    const addresses = searchAddresses(this.#deps).filter((address) => !isDiscovery(address))
-    while (addresses.length > 0 && this.#isPending() && this.#liveServers().length === 1) {
-      await Promise.all([pools.lan.join(addresses).catch(() => {}), sleep(host, RETRY_MS, this.#stopped)])
-    }
+  async #count(): Promise<void> {
+    const { config, pools } = this.#deps
+    const entries = await pools.resolveJoins(searchAddresses({ config }), config.ports.serfLan)
+    const isComplete = entries.every((addresses) => addresses.length > 0)
+    this.#driven.sendNow({ kind: 'counted', quorum: seedQuorum(this.#deps, entries), isComplete })
   }
 
   #liveServers(): LiveServer[] {
@@ -242,34 +226,22 @@ class Founding {
     this.#deps.raft.seed.join()
   }
 
-  #explain(decision: FoundingDecision & { kind: 'wait' | 'conflict' }, quorum: number): void {
-    if (decision.kind === 'conflict') {
-      const member = this.#deps.pools.lanServers().find(({ name }) => name === decision.member)
-      return this.#report('error', decision.error, { member: describeMember(member) })
+  #explain({ obstacle, quorum, error }: FounderEffect & { kind: 'explain' }): void {
+    if (obstacle.kind === 'conflict') {
+      const member = this.#deps.pools.lanServers().find(({ name }) => name === obstacle.member)
+      return this.#log.error(obstacle.error, { member: describeMember(member) })
     }
-    const servers = decision.servers.map(({ name }) => name).join(',')
-    const needed = decision.reason === 'minority' && { needed: String(quorum) }
-    this.#report(...WAITING[decision.reason], {
-      servers,
-      ...needed,
-      ...(this.#callError && { error: this.#callError }),
-    })
+    const [level, message] = WAITING[obstacle.reason]
+    const servers = obstacle.servers.map(({ name }) => name).join(',')
+    const needed = obstacle.reason === 'minority' && { needed: String(quorum) }
+    this.#log[level](message, { servers, ...needed, ...(error && { error }) })
   }
 
-  async #explainMissingPermit(): Promise<void> {
-    const { host, enrollment } = this.#deps
-    while (this.#isPending() && enrollment?.isOnlyServer()) {
-      this.#log.warn(NO_PERMIT, { remedy: NO_PERMIT_REMEDY })
-      await sleep(host, REMINDER_MS, this.#stopped)
-    }
-  }
-
-  #report(level: 'info' | 'warn' | 'error', message: string, fields: Record<string, string>): void {
-    const text = message + JSON.stringify(fields)
-    const at = this.#deps.host.now()
-    if (this.#reported?.text === text && at < this.#reported.at + REMINDER_MS) return
-    this.#reported = { text, at }
-    this.#log[level](message, fields)
+  #notice(notice: FounderNotice): void {
+    const [level, message] = NOTICES[notice]
+    if (notice !== 'no-permit') this.#log[level](message)
+    else if (this.#deps.enrollment?.isOnlyServer()) this.#log[level](message, { remedy: NO_PERMIT_REMEDY })
+    else this.stop()
   }
 }
 

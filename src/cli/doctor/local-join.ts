@@ -8,7 +8,7 @@ import { join } from 'node:path'
 import { isDiscovery } from '../../agent/config/blocks/auto-join.ts'
 import { redactAddress } from '../../agent/config/input/secrets.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
-import { resolveJoin } from '../../agent/network/gossip/addresses.ts'
+import { isOwnAddress, resolveJoin } from '../../agent/network/gossip/addresses.ts'
 import { parseKeys } from '../../agent/network/gossip/keyring.ts'
 import { ConnectionLost } from '../../agent/network/rpc/pool.ts'
 import { bootstrapCall } from '../../agent/network/tls/bootstrap-call.ts'
@@ -71,7 +71,7 @@ async function askForMembers(
   const gossipKeys = { keyring: { keys }, verifyIncoming, key: verifyOutgoing ? keys[0] : undefined }
   let members: Candidate[] = []
   async function ask(address: string): Promise<void> {
-    const { at, problem } = await within(host, resolveJoin(host, address, config.ports.serfLan), LOOKUP_MS)
+    const { at, problem } = await resolveJoin(host, address, config.ports.serfLan, LOOKUP_MS)
     if (at.length === 0) throw new Error(problem)
     const request = { type: 'pushPull' as const, Join: false, nodes: [], userState: new Uint8Array(0) }
     const exchanges = at.slice(0, ADDRESSES_MAX).map((to) => gossipExchange(host, gossipKeys, to, request))
@@ -79,7 +79,7 @@ async function askForMembers(
     const alive = reply.type === 'pushPull' ? reply.nodes.filter(({ State }) => State === NODE_ALIVE) : []
     if (alive.length > members.length) members = alive.map(candidateOf)
     // An address may be that of this agent itself, which knows no other member.
-    const isOnlyItself = alive.every(({ Addr, Port }) => Addr === config.advertiseAddr && Port === config.ports.serfLan)
+    const isOnlyItself = alive.every(({ Addr, Port }) => isOwnAddress(config, { host: Addr, port: Port }))
     if (isOnlyItself) throw new Error("this is the agent's own address")
   }
   const attempt = async (address: string): Promise<JoinAttempt> => ({

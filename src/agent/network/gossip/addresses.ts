@@ -1,19 +1,35 @@
 /** Parses and resolves join addresses such as `10.0.0.1`, `[::1]:8301` and `name:8301`. */
-import { isIP } from 'node:net'
+import { isIP, SocketAddress } from 'node:net'
 import { systemErrorMessage } from '../../../base/errno.ts'
 import { quoteGo } from '../../../base/go/quote.ts'
+import { joinHostPort } from '../../../base/net/host-port.ts'
+import type { Millis } from '../../../base/text/units.ts'
 import type { GossipAddress, GossipTarget } from '../../../core/gossip/nodes.ts'
 import type { Host } from '../../../host/host.ts'
+import { settledWithin } from '../../../host/sleep.ts'
 import { redactAddress } from '../../config/input/secrets.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
 
 const PORT_MAX = 65_535n
 
-/** Resolves a host name to all of its addresses. */
+/** Leaves the system resolver time to fall back to its third name server. */
+const LOOKUP_MS: Millis = 20_000
+
+export type ResolverHost = Pick<Host, 'lookup' | 'now' | 'wake'>
+
+export interface Resolved {
+  at: GossipTarget[]
+  /** Why there is no address. */
+  problem?: string
+}
+
+/** Resolves a host name to all of its addresses. Never rejects. */
 export async function resolveJoin(
-  host: Pick<Host, 'lookup'>,
+  host: ResolverHost,
   text: string,
   defaultPort: number,
-): Promise<{ at: GossipTarget[]; problem?: string }> {
+  timeoutMs = LOOKUP_MS,
+): Promise<Resolved> {
   const problem = (reason: string) => ({
     at: [],
     problem: `Failed to resolve ${redactAddress(text)}: ${redactAddress(reason)}`,
@@ -24,10 +40,39 @@ export async function resolveJoin(
   if (isIP(name) !== 0 || host.lookup === undefined) return { at: [{ host: name, port }] }
   if (name === '') return problem('lookup : no such host')
   try {
-    return { at: (await host.lookup(name)).map((address) => ({ host: address, port })) }
+    const lookup = host.lookup(name)
+    if (!(await settledWithin(host, timeoutMs, lookup))) return problem(`lookup ${name}: i/o timeout`)
+    const at = (await lookup).map((address) => ({ host: address, port }))
+    return at.length > 0 ? { at } : problem(`lookup ${name}: no such host`)
   } catch (error) {
     return problem(`lookup ${name}: ${systemErrorMessage(error)}`)
   }
+}
+
+/** Leaves out repetitions, however they are spelled. */
+export function distinctAddresses<T extends GossipAddress>(addresses: readonly T[]): T[] {
+  const byKey = new Map(addresses.map((each) => [joinHostPort(canonical(each.host), each.port), each]))
+  return [...byKey.values()]
+}
+
+/** Whether a resolved address leads to this agent's own LAN gossip port. */
+export function isOwnAddress(
+  { advertiseAddr, gossip, ports }: Pick<RuntimeConfig, 'advertiseAddr' | 'gossip' | 'ports'>,
+  { host, port }: GossipAddress,
+): boolean {
+  if (port !== ports.serfLan) return false
+  const { bindAddr } = gossip.lan
+  const address = canonical(host)
+  // Many systems resolve their own host name to a loopback address.
+  const isLoopback = address === '::1' || (isIP(address) === 4 && address.startsWith('127.'))
+  const listensEverywhere = ['0.0.0.0', '::'].includes(bindAddr)
+  return [advertiseAddr, bindAddr].map(canonical).includes(address) || (isLoopback && listensEverywhere)
+}
+
+/** An IPv6 address has many spellings. One with a zone is left as it is. */
+function canonical(host: string): string {
+  const isPlainIpv6 = isIP(host) === 6 && !host.includes('%')
+  return isPlainIpv6 ? new SocketAddress({ address: host, family: 'ipv6' }).address : host
 }
 
 /**

@@ -39,7 +39,7 @@ import { isKeySize, SEAL_BYTES, seal } from '../../../wire/gossip/crypto.ts'
 import { decodePacket, encodeMessage, encodePacket } from '../../../wire/gossip/gossip.ts'
 import { gossipCodec } from '../../../wire/gossip/serf.ts'
 import { poolMeters } from '../../telemetry/pool-meters.ts'
-import { parseJoin, resolveJoin } from './addresses.ts'
+import { distinctAddresses, parseJoin, resolveJoin } from './addresses.ts'
 import { bindBoth } from './bind.ts'
 import type { PoolKeys } from './keyring.ts'
 import type { ReportOtherCluster } from './other-clusters.ts'
@@ -232,9 +232,11 @@ export class GossipPool {
     const found = await Promise.all(addresses.map((text) => this.#resolve(text)))
     const unresolved = found.flatMap(({ problem }) => problem ?? [])
     for (const problem of unresolved) this.#logs.memberlist.warn(`memberlist: ${problem}`)
+    const resolved = found.flatMap(({ at }) => at)
     return this.#submit({
       kind: 'join',
-      addresses: found.flatMap(({ at }) => at),
+      // As in Consul, the count that an operator gets includes repetitions.
+      addresses: origin === 'configuration' ? distinctAddresses(resolved) : resolved,
       unresolved,
       ignoreOldEvents: true,
       origin,

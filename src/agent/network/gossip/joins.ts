@@ -14,9 +14,9 @@ import { isDiscovery } from '../../config/blocks/auto-join.ts'
 import { redactAddress } from '../../config/input/secrets.ts'
 import type { JoinConfig } from '../../config/runtime.ts'
 import { type DiscoverDeps, discover } from '../discover/discover.ts'
-import { resolveJoin } from './addresses.ts'
 import type { GossipPool } from './gossip.ts'
 import type { PoolName } from './pool.ts'
+import { resolveEntries } from './resolver.ts'
 
 /** Replaces an interval below a millisecond, since that also paces the watch for being cut off, which never ends. */
 const ZERO_RETRY_MS = 50
@@ -42,8 +42,8 @@ export interface Joins {
   join(addresses: readonly string[], pool: PoolName, origin?: JoinOrigin): Promise<number>
   /** Makes one attempt at configured LAN addresses, with their lookups. A failure is only logged. */
   tryJoin(addresses: readonly string[]): Promise<unknown>
-  /** The addresses behind configured names and lookups. Those that fail are left out. */
-  resolve(addresses: readonly string[], defaultPort: number): Promise<GossipAddress[]>
+  /** The addresses behind each configured name or lookup; none for one that fails. */
+  resolve(addresses: readonly string[], defaultPort: number): Promise<GossipAddress[][]>
   /** Awaits one attempt at the `start_join` addresses, then keeps retrying in the background. */
   atStart(): Promise<void>
   stop(): void
@@ -157,7 +157,7 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
   return {
     join,
     tryJoin: (addresses) => discoverAndJoin(addresses, 'lan').catch(() => {}),
-    resolve: (addresses, defaultPort) => resolveAll(host, addresses, defaultPort, signal),
+    resolve: (addresses, defaultPort) => resolveEntries(addresses, defaultPort, { host, cluster: 'LAN', signal }),
     async atStart() {
       for (const pool of ['lan', 'wan'] as const) {
         // Lookups do not delay the start.
@@ -177,16 +177,4 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
       for (const cancel of retries) cancel()
     },
   }
-}
-
-async function resolveAll(
-  host: JoinsDeps['host'],
-  addresses: readonly string[],
-  defaultPort: number,
-  signal: AbortSignal,
-): Promise<GossipAddress[]> {
-  const batches: string[][] = []
-  for await (const batch of discover(addresses, { host, cluster: 'LAN', signal })) batches.push(batch)
-  const found = await Promise.all(batches.flat().map((text) => resolveJoin(host, text, defaultPort)))
-  return found.flatMap(({ at }) => at)
 }
