@@ -195,10 +195,7 @@ export class GossipPool {
     this.rejoin()
   }
 
-  get serf(): Pick<
-    Serf,
-    'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded' | 'needsLookups'
-  > {
+  get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded'> {
     return this.#serf
   }
 
@@ -241,6 +238,15 @@ export class GossipPool {
       ignoreOldEvents: true,
       origin,
     })
+  }
+
+  /** See `AddressWatch.needsLookups`. */
+  get needsLookups(): boolean {
+    return this.#serf.needsLookups
+  }
+
+  setJoinAddresses(addresses: readonly GossipAddress[], unresolved: readonly string[]): void {
+    this.#driven.send({ kind: 'join-addresses', addresses, unresolved })
   }
 
   /** Leaves gracefully, and keeps gossiping until that has propagated. */

@@ -29,6 +29,8 @@ export interface JoinsDeps {
   configs: Record<PoolName, JoinConfig>
   /** Whether the agent has lost all other servers of the pool. */
   isCutOff(pool: PoolName): boolean
+  /** Gets the current addresses behind the LAN's list at each retry interval, while it asks for them. */
+  addressWatch?: Pick<GossipPool, 'port' | 'needsLookups' | 'setJoinAddresses'>
   /** Called when the join retries are exhausted. */
   stopAgent(failure: Error): void
 }
@@ -49,7 +51,7 @@ export interface Joins {
   stop(): void
 }
 
-export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: JoinsDeps): Joins {
+export function makeJoins({ host, lan, wan, configs, isCutOff, addressWatch, stopAgent }: JoinsDeps): Joins {
   const retries = new Set<Cancel>()
   const stopping = new AbortController()
   const { signal } = stopping
@@ -120,9 +122,11 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
      * found through the configured names.
      */
     const watch = () => {
-      if (!isCutOff(pool)) return later(watch)
-      host.log.info('Lost contact with all servers, rejoining cluster...', { cluster })
-      void attempt()
+      if (isCutOff(pool)) {
+        host.log.info('Lost contact with all servers, rejoining cluster...', { cluster })
+        void attempt()
+      } else if (pool === 'lan' && addressWatch?.needsLookups) void lookUpAgain().finally(() => later(watch))
+      else later(watch)
     }
 
     const later = (run: () => void) => {
@@ -137,6 +141,14 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, stopAgent }: Join
     if (!now) return later(watch)
     host.log.info('Joining cluster...', { cluster })
     void attempt()
+  }
+
+  async function lookUpAgain(): Promise<void> {
+    if (addressWatch === undefined) return
+    const entries = [...configs.lan.atStart, ...configs.lan.retry]
+    const found = await resolveEntries(entries, addressWatch.port, { host, cluster: 'LAN', signal })
+    const unresolved = entries.filter((_, at) => found[at]?.length === 0).map(redactAddress)
+    if (!signal.aborted) addressWatch.setJoinAddresses(found.flat(), unresolved)
   }
 
   /** Joins the addresses of each source as they arrive. Rejects if no node was joined. */

@@ -159,6 +159,7 @@ export async function openPools(
       host,
       lan,
       wan,
+      addressWatch: lan,
       configs: { lan: gossip.lan.join, wan: wanTunnel === undefined ? gossip.wan.join : joinThroughGateways(config) },
       isCutOff(pool) {
         const expectsPeers = config.bootstrapExpect > 1
