@@ -81,6 +81,34 @@ test('a restarted client agent stays when its only join address has become a clu
     await dc.until('s1 is back', async () => (await dc.alive(client)) === 'client newcomer s1 s2 s3')
   }))
 
+test("a restarted client agent stays when the lost server's name has led to a new address", () =>
+  runIn(new Recovery(3), async (dc) => {
+    dc.network.names.set('s1.example', [S1])
+    const client = await dc.restart(dc.client, { retry_join: ['s1.example'] })
+    await dc.sleep(15_000)
+    dc.servers[0]!.powerOff()
+    await dc.sleep(60_000)
+    for (const [name, key] of [
+      ['s1', 'writable'],
+      // It cannot be the s2 that is alive, so the operator has repointed the name.
+      ['s2', 'other'],
+    ] as const) {
+      dc.network.names.set('s1.example', [(await dc.startOther(name)).ip])
+      await client.terminate()
+      await client.start()
+      await dc.sleep(3000)
+      assert.ok(await dc.hasKey(client, key), `the name leads to ${name}`)
+    }
+  }))
+
+test('a client agent stays when start_join leads to its cluster, and retry_join to another', () =>
+  runIn(new Recovery(1), async (dc) => {
+    const other = await dc.startOther()
+    const both = await dc.start('both', { start_join: [S1], retry_join: [other.ip] })
+    await dc.sleep(5000)
+    assert.ok(await dc.hasKey(both, 'writable'))
+  }))
+
 test('a client agent that has left finds its servers while its join address is silent', () =>
   runIn(new Recovery(3), async (dc) => {
     await dc.sleep(5000)

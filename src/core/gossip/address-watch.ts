@@ -36,6 +36,7 @@ export class AddressWatch {
   /** By their text. */
   readonly #listed = new Map<string, GossipAddress>()
   #hasUnresolved = false
+  /** Since the last lookup, which may be outdated. */
   #leadsElsewhere = false
   #isRunning = false
 
@@ -64,6 +65,7 @@ export class AddressWatch {
   replace(list: ResolvedList): void {
     this.#listed.clear()
     this.#hasUnresolved = false
+    this.#leadsElsewhere = false
     this.add(list)
   }
 
@@ -84,10 +86,8 @@ export class AddressWatch {
     const formerId = former()?.ClusterID
     const listed = this.#withoutServer()
     const remembered = former()?.Servers.filter((address) => !this.#listed.has(address)) ?? []
-    if (listed.length + remembered.length === 0) this.#leadsElsewhere = false
     const hasTurn = isServer || list.options.random.float() < CLIENTS_PER_ROUND / roster.upCount
     if (!hasTurn && formerId === undefined) return
-    this.#leadsElsewhere = false
     for (const address of listed) this.#check(address, true, (id) => hasTurn || id === formerId)
     for (const address of remembered) this.#check(splitHostPort(address), false, (id) => id === formerId)
   }

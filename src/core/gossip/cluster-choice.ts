@@ -14,6 +14,7 @@ import type { JoinOutcome } from './joiner.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { Refusal } from './memberlist-context.ts'
 import { addressText, type GossipAddress, type GossipTarget, sameAddress } from './nodes.ts'
+import type { NamedTarget } from './reconnector.ts'
 import { isGone, type Roster, type SerfMember, targetOfMember } from './roster.ts'
 import type { JoinOrigin } from './serf-messages.ts'
 import type { ServerSearch } from './server-search.ts'
@@ -90,7 +91,7 @@ export class ClusterChoice {
     if (isOwn && memory.record.ClusterID === '') enter(ClusterID, false)
     if (!isOwn && !search.hasLiveServer) return this.review()
     const DataID = (isOwn && parseId(server.tags[DATA_TAG])) || memory.record.DataID
-    memory.onOwnServers({ ClusterID: isOwn ? ClusterID : memory.record.ClusterID, DataID }, this.#serverAddresses())
+    memory.onOwnServers({ ClusterID: isOwn ? ClusterID : memory.record.ClusterID, DataID }, this.#ownServers())
     this.#hasSeenOwnServer = true
     this.#stranded = undefined
     if (this.#accepted !== undefined || watch.listsOwnServer) memory.onListConfirmed(this.#accepted ?? [])
@@ -111,7 +112,7 @@ export class ClusterChoice {
    */
   onRefusal(listed: ResolvedList, from: GossipTarget, other: Refusal): void {
     const { list, memory } = this.#options
-    const isNewList = !memory.isKnownList(listed.addresses)
+    const isNewList = this.#leadOf(listed, [other]) === 'new-list'
     if (!isNewList || memory.knowsAny(listed.addresses) || this.#listsMember(listed.addresses, [])) return
     if (this.#decide({ other, lead: 'new-list', listed, restOfList: 'silent' })) list.join(from, () => {})
   }
@@ -122,23 +123,16 @@ export class ClusterChoice {
     origin: JoinOrigin,
     done: (verdict: JoinVerdict) => void,
   ): void {
-    const { memory, search } = this.#options
     const { refusals } = outcome
-    if (refusals.some(({ clusterId }) => clusterId === memory.record.ClusterID)) return done('changed')
-    const listLead = memory.isKnownList(listed.addresses) ? 'known-list' : 'new-list'
-    const lead = origin === 'configuration' ? listLead : origin
-    const ofList = origin === 'configuration' && { listed, restOfList: this.#restOfList(listed, outcome) }
-    const meetings = refusals.map((other): Meeting => ({ other, lead, ...ofList }))
+    const isEntered = () => refusals.some(({ clusterId }) => clusterId === this.#options.memory.record.ClusterID)
     const conclude = () => {
-      if (meetings.some((meeting) => this.#decide(meeting))) return done('changed')
-      if (!ofList) return done('none')
-      const refusing = refusals.map(({ from }) => from)
-      const isOwnList = ofList.restOfList === 'own-pool'
-      if (isOwnList) this.#confirmList(listed.addresses.filter((each) => !refusing.includes(each)))
-      else if (memory.assumesList && listed.addresses.length > 0) memory.onListConfirmed(listed.addresses)
-      done(refusals.length > 0 && search.hasLiveServer ? 'stayed' : 'none')
+      if (isEntered()) done('changed')
+      else if (origin === 'configuration') done(this.#afterListJoin(listed, outcome))
+      else done(refusals.some((other) => this.#decide({ other, lead: origin })) ? 'changed' : 'none')
     }
-    if (lead === 'operator' || lead === 'new-list') conclude()
+    const isDeliberate =
+      origin === 'configuration' ? this.#leadOf(listed, refusals) === 'new-list' : origin === 'operator'
+    if (isDeliberate || isEntered()) conclude()
     else this.#afterSearch(refusals, conclude)
   }
 
@@ -197,6 +191,39 @@ export class ClusterChoice {
     else this.#options.search.run(proceed)
   }
 
+  #afterListJoin(listed: ResolvedList, outcome: JoinOutcome): JoinVerdict {
+    const { memory, search } = this.#options
+    const { addresses } = listed
+    const { refusals } = outcome
+    const lead = this.#leadOf(listed, refusals)
+    const restOfList = this.#restOfList(listed, outcome)
+    if (refusals.some((other) => this.#decide({ other, lead, listed, restOfList }))) return 'changed'
+    const hasStayed = refusals.length > 0 && search.hasLiveServer
+    const refusing = new Set(refusals.map(({ from }) => from))
+    if (restOfList === 'own-pool') this.#confirmList(addresses.filter((each) => !refusing.has(each)))
+    // The next start must not take these addresses for repointed names.
+    else if (lead === 'known-list' && (hasStayed || (memory.assumesList && addresses.length > 0)))
+      memory.onListConfirmed(addresses)
+    return hasStayed ? 'stayed' : 'none'
+  }
+
+  #leadOf({ addresses }: ResolvedList, refusals: readonly Refusal[]): 'known-list' | 'new-list' {
+    const { memory, search } = this.#options
+    if (memory.isKnownList(addresses)) return 'known-list'
+    // Each source of a list, such as a cloud's API, has a join of its own.
+    const hasLedHome = memory.hasListLedHome && search.hasLiveServer
+    const isRepointed = !hasLedHome && !refusals.some((other) => this.#isLostServer(other))
+    return memory.hasSameList && !isRepointed ? 'known-list' : 'new-list'
+  }
+
+  /** Whether that cluster is a minority of the agent's servers, by their names. A container returns at a new address. */
+  #isLostServer({ clusterId, servers }: Refusal): boolean {
+    const { roster, memory } = this.#options
+    const isLost = ({ name }: NamedTarget) =>
+      memory.record.ServerNames.includes(name) && roster.get(name)?.status !== 'alive'
+    return servers.length > 0 && servers.length < memory.quorumFor(clusterId) && servers.every(isLost)
+  }
+
   #restOfList({ addresses }: ResolvedList, outcome: JoinOutcome): Encounter['restOfList'] {
     const { accepted, unreachable, refusals } = outcome
     const listsOwnServer = this.#options.search.hasLiveServer && this.#listsMember(addresses, refusals)
@@ -220,12 +247,12 @@ export class ClusterChoice {
   }
 
   /** Includes the servers that have lost their ID in a rollback, but not the empty ones that have yet to get one. */
-  #serverAddresses(): string[] {
+  #ownServers(): NamedTarget[] {
     const { roster, memory } = this.#options
     return roster.servers().flatMap((server) => {
-      const address = addressText(targetOfMember(server))
-      const isOwn = clusterOf(server) !== '' || memory.record.Servers.includes(address)
-      return isOwn && server.status !== 'left' ? address : []
+      const target = targetOfMember(server)
+      const isOwn = clusterOf(server) !== '' || memory.record.Servers.includes(addressText(target))
+      return isOwn && server.status !== 'left' ? target : []
     })
   }
 

@@ -1,8 +1,9 @@
 /** Keeps a client agent's record of its cluster current, and answers the questions that its choice depends on. */
-import { type ClientRecord, RECORD_ADDRESSES_MAX, RECORD_CLUSTERS_MAX } from '../../model/cluster/client-record.ts'
+import { type ClientRecord, RECORD_CLUSTERS_MAX, RECORD_ENTRIES_MAX } from '../../model/cluster/client-record.ts'
 import type { ClusterIdentity } from '../../model/cluster/identity.ts'
 import type { Standing } from './cluster-rules.ts'
 import { addressText, type GossipAddress } from './nodes.ts'
+import type { NamedTarget } from './reconnector.ts'
 import type { GossipTimers } from './timers.ts'
 
 /** The state of a client agent at its start. */
@@ -34,6 +35,7 @@ export class ClusterMemory {
   #saved: string
   #lastMembers: readonly GossipAddress[]
   #isSaving = false
+  #hasListLedHome = false
 
   constructor(options: MemoryOptions) {
     const { record, joinList, hasLeft, lastMembers } = options
@@ -42,7 +44,7 @@ export class ClusterMemory {
     this.#lastMembers = lastMembers
     const mayAssumeList = record.ClusterID !== '' && joinList !== ''
     this.#record = mayAssumeList ? record : { ...record, JoinList: record.JoinList ?? '' }
-    const isRedirected = joinList !== '' && !this.#hasSameList
+    const isRedirected = joinList !== '' && !this.hasSameList
     if (isRedirected) this.#record = { ...this.#record, Former: undefined }
     // Only its join addresses tie an agent to a cluster that it has left.
     if (!hasLeft || (joinList !== '' && !isRedirected)) return
@@ -68,13 +70,23 @@ export class ClusterMemory {
     return this.#record.JoinList === undefined
   }
 
+  /** Whether the text of the join addresses is that which last led to the agent's own pool. */
+  get hasSameList(): boolean {
+    return this.assumesList || this.#record.JoinList === this.#options.joinList
+  }
+
+  /** Whether they have done so since the agent started. */
+  get hasListLedHome(): boolean {
+    return this.#hasListLedHome
+  }
+
   /**
    * Whether the join addresses are unchanged, and once led to the agent's own pool. Names that resolve only to unknown
    * addresses have been repointed.
    */
   isKnownList(resolved: readonly GossipAddress[]): boolean {
     if (this.assumesList) return true
-    return this.#hasSameList && (resolved.length === 0 || this.knowsAny(resolved))
+    return this.hasSameList && (resolved.length === 0 || this.knowsAny(resolved))
   }
 
   knowsAny(addresses: readonly GossipAddress[]): boolean {
@@ -99,14 +111,16 @@ export class ClusterMemory {
   }
 
   /** Call while a server of the agent's cluster is alive. */
-  onOwnServers(identity: ClusterIdentity, servers: readonly string[]): void {
-    const { KnownAddresses, Former } = this.#record
-    const added = servers.filter((address) => !KnownAddresses.includes(address))
+  onOwnServers(identity: ClusterIdentity, servers: readonly NamedTarget[]): void {
+    const { KnownAddresses, ServerNames, Former } = this.#record
+    const addresses = servers.map(addressText)
+    const names = servers.map(({ name }) => name)
     this.#lastMembers = []
     this.#update({
       ...identity,
-      Servers: servers.toSorted().slice(0, RECORD_ADDRESSES_MAX),
-      KnownAddresses: withNewest(KnownAddresses, added, RECORD_ADDRESSES_MAX),
+      Servers: addresses.toSorted().slice(0, RECORD_ENTRIES_MAX),
+      ServerNames: withNewest(ServerNames, names, RECORD_ENTRIES_MAX),
+      KnownAddresses: withNewest(KnownAddresses, addresses, RECORD_ENTRIES_MAX),
     })
     // The usual recovery restores a backup only after the agents have followed the empty servers.
     if (Former !== undefined && isSameData(Former, identity)) this.#supersede(Former.ClusterID, undefined)
@@ -115,11 +129,11 @@ export class ClusterMemory {
   /** The join addresses have led to the agent's own pool, and these are the ones that have not led elsewhere. */
   onListConfirmed(resolved: readonly GossipAddress[]): void {
     const { KnownAddresses, Servers } = this.#record
-    const added = resolved.map(addressText).filter((address) => !KnownAddresses.includes(address))
-    const kept = added.slice(0, RECORD_ADDRESSES_MAX / 2)
+    const listed = resolved.slice(0, RECORD_ENTRIES_MAX / 2).map(addressText)
+    this.#hasListLedHome = true
     this.#update({
       JoinList: this.#options.joinList,
-      KnownAddresses: withNewest(KnownAddresses, kept.length > 0 ? [...kept, ...Servers] : [], RECORD_ADDRESSES_MAX),
+      KnownAddresses: withNewest(KnownAddresses, [...listed, ...Servers], RECORD_ENTRIES_MAX),
     })
   }
 
@@ -129,7 +143,7 @@ export class ClusterMemory {
   }
 
   onDeparture({ to, returnsAt, forgetsAddresses }: Departure): void {
-    const { ClusterID, DataID, KnownAddresses, Rivals, Superseded, Former } = this.#record
+    const { ClusterID, DataID, Rivals, Superseded, Former } = this.#record
     const left = { ClusterID, DataID }
     const isRestore = isSameData(left, to)
     // Of two clusters that the agent has lost in a row, the first is the one with its data.
@@ -140,7 +154,7 @@ export class ClusterMemory {
     this.#update({
       ...to,
       Servers: [],
-      KnownAddresses: forgetsAddresses ? [] : KnownAddresses,
+      ...(forgetsAddresses && { KnownAddresses: [], ServerNames: [] }),
       Rivals: withNewest(others(Rivals), [ClusterID], RECORD_CLUSTERS_MAX),
       Superseded: others(Superseded),
       Former: earlier ?? former,
@@ -154,10 +168,6 @@ export class ClusterMemory {
     if (Former !== undefined) this.#update({ Former: { ...Former, Servers: [] } })
   }
 
-  get #hasSameList(): boolean {
-    return this.assumesList || this.#record.JoinList === this.#options.joinList
-  }
-
   #supersede(clusterId: string, Former: ClientRecord['Former']): void {
     this.#update({ Superseded: withNewest(this.#record.Superseded, [clusterId], RECORD_CLUSTERS_MAX), Former })
   }
@@ -165,7 +175,7 @@ export class ClusterMemory {
   /** A join reports the servers one by one, so the record is saved after the step, if it has changed by then. */
   #update(changed: Partial<ClientRecord>): void {
     this.#record = { ...this.#record, ...changed }
-    if (this.#isSaving) return
+    if (this.#isSaving || this.#record.ClusterID === '') return
     this.#isSaving = true
     this.#options.timers.after(0, () => {
       this.#isSaving = false
@@ -180,6 +190,8 @@ function isSameData(a: ClusterIdentity, b: ClusterIdentity): boolean {
   return a.DataID !== '' && a.DataID === b.DataID
 }
 
-function withNewest(list: readonly string[], added: readonly string[], lengthMax: number): string[] {
+/** Keeps the order if nothing is new, so that a restart writes no file. */
+function withNewest(list: string[], added: readonly string[], lengthMax: number): string[] {
+  if (added.every((each) => list.includes(each))) return list
   return [...new Set([...list.filter((each) => !added.includes(each)), ...added])].slice(-lengthMax)
 }

@@ -10,6 +10,7 @@ const IDS = { ClusterID: '0123456789abcdef', DataID: 'fedcba9876543210' }
 const RECORD: ClientRecord = {
   ...IDS,
   Servers: ['10.0.0.1:8301', '[fd00::1]:8301'],
+  ServerNames: ['s1', 's2'],
   JoinList: 'a1b2',
   KnownAddresses: ['10.0.0.9:8301'],
   Rivals: ['1111111111111111'],
@@ -23,7 +24,7 @@ test('a record is read as it was written, and release 0.5.0 finds its IDs in it'
 })
 
 test('the file of release 0.5.0 has the IDs, and no join list', () => {
-  const empty = { Servers: [], KnownAddresses: [], Rivals: [], Superseded: [], Former: undefined }
+  const empty = { Servers: [], ServerNames: [], KnownAddresses: [], Rivals: [], Superseded: [], Former: undefined }
   assert.deepEqual(parseClientRecord(`${JSON.stringify(IDS)}\n`), { ...IDS, ...empty, JoinList: undefined })
 })
 

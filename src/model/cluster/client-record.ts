@@ -7,12 +7,15 @@ import { PORT_MAX, splitHostPort } from '../../base/net/host-port.ts'
 import { parseIp } from '../../base/net/ip.ts'
 import { type ClusterIdentity, parseId } from './identity.ts'
 
-export const RECORD_ADDRESSES_MAX = 64
+/** The length of a list of addresses or names. */
+export const RECORD_ENTRIES_MAX = 64
 export const RECORD_CLUSTERS_MAX = 16
 
 export interface ClientRecord extends ClusterIdentity {
   /** Where the cluster had its servers when the agent last knew a live one. */
   Servers: string[]
+  /** The node names that its servers have had. Oldest first. */
+  ServerNames: string[]
   /**
    * The digest of the configured join addresses that last led to the agent's own pool, or "" if none have. Release
    * 0.5.0 did not store it.
@@ -40,9 +43,10 @@ export function parseClientRecord(json: string | undefined): ClientRecord {
   const fields = objectOf(attempt(() => JSON.parse(json ?? '{}') as unknown))
   return {
     ...identityOf(fields),
-    Servers: addressesOf(fields.Servers),
-    JoinList: typeof fields.JoinList === 'string' ? fields.JoinList : undefined,
-    KnownAddresses: addressesOf(fields.KnownAddresses),
+    Servers: listOf(fields.Servers, isAddress),
+    ServerNames: listOf(fields.ServerNames, isString),
+    JoinList: isString(fields.JoinList) ? fields.JoinList : undefined,
+    KnownAddresses: listOf(fields.KnownAddresses, isAddress),
     Rivals: idsOf(fields.Rivals),
     Superseded: idsOf(fields.Superseded),
     Former: formerOf(objectOf(fields.Former)),
@@ -63,18 +67,22 @@ function formerOf(fields: Fields): FormerCluster | undefined {
   const identity = identityOf(fields)
   if (identity.ClusterID === '') return undefined
   const Quorum = Number.isSafeInteger(fields.Quorum) ? Number(fields.Quorum) : 1
-  return { ...identity, Servers: addressesOf(fields.Servers), Quorum }
+  return { ...identity, Servers: listOf(fields.Servers, isAddress), Quorum }
 }
 
 function idsOf(value: unknown): string[] {
   return Array.isArray(value) ? value.flatMap((each) => parseId(each) || []).slice(-RECORD_CLUSTERS_MAX) : []
 }
 
-function addressesOf(value: unknown): string[] {
-  return Array.isArray(value) ? value.filter(isAddress).slice(-RECORD_ADDRESSES_MAX) : []
+function listOf(value: unknown, isValid: (each: unknown) => each is string): string[] {
+  return Array.isArray(value) ? value.filter(isValid).slice(-RECORD_ENTRIES_MAX) : []
+}
+
+function isString(value: unknown): value is string {
+  return typeof value === 'string'
 }
 
 function isAddress(value: unknown): value is string {
-  const address = typeof value === 'string' ? attempt(() => splitHostPort(value)) : undefined
+  const address = isString(value) ? attempt(() => splitHostPort(value)) : undefined
   return address !== undefined && parseIp(address.host) !== undefined && address.port > 0 && address.port <= PORT_MAX
 }
