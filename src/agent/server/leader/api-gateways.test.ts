@@ -111,14 +111,18 @@ test('writes each entry once, the binding first, and deletes the binding with it
 test('a binding that is refused at the memory limit holds up no later batch', async () => {
   const { write, read, settle, state, duty } = leader()
   write(EDGE)
-  for (let i = 100; i < 400; i++) write(route(`r${i}`, 'db'))
+  for (let i = 0; i < 40; i++) write({ ...EDGE, Name: `edge-${i}` })
+  const refused = new Set<string>()
   state.beforeWrite = ({ body }) => {
-    const { Kind } = (body as ConfigEntryRequest).Entry
-    if (Kind === 'bound-api-gateway') throw new ConsulError('memory-full')
-    if (Kind === 'api-gateway') setImmediate(duty.stop)
+    const { Kind, Name } = (body as ConfigEntryRequest).Entry
+    if (Kind !== 'bound-api-gateway') return
+    if (refused.has(Name)) duty.stop()
+    refused.add(Name)
+    throw new ConsulError('memory-full')
   }
   await settle()
-  assert.ok(read('tcp-route', 'r399').Status.Conditions?.length)
+  assert.equal(refused.size, 41)
+  assert.ok(read('api-gateway', 'edge').Status.Conditions?.length)
 })
 
 test('only a condition that changes gets a new transition time', async () => {
