@@ -22,6 +22,18 @@ test('other servers skip indexes, and so do emptied ones with the same IDs', () 
 test('an older snapshot skips more, up to a limit', () => {
   assert.equal(lastLostIndex(saved, fresh, SAVED_AT - HOUR), 1_000_500)
   assert.equal(lastLostIndex(saved, fresh, SAVED_AT + HOUR), 37_000_500)
-  assert.equal(lastLostIndex(saved, fresh, SAVED_AT + 1000 * HOUR), 1_000_000_500)
-  assert.equal(lastLostIndex({ ...saved, id: 'other' }, fresh, SAVED_AT), 1_000_000_500)
+  assert.equal(lastLostIndex(saved, fresh, SAVED_AT + 1_000_000 * HOUR), 1_000_000_500)
+})
+
+test('a second recovery from an old snapshot skips what the first has written since', () => {
+  const perSecond = (hours: number, snapshot = saved) => {
+    const at = SAVED_AT + hours * HOUR
+    return (lastLostIndex(snapshot, fresh, at + 60_000) - lastLostIndex(snapshot, fresh, at)) / 60
+  }
+  assert.equal(perSecond(13), 10_000)
+  assert.ok(perSecond(24) > 500)
+  assert.ok(perSecond(30) > 400)
+  assert.ok(perSecond(7 * 24) > 70)
+  assert.ok(perSecond(30 * 24) > 17)
+  assert.ok(perSecond(0, { ...saved, id: 'other' }) > 0)
 })
