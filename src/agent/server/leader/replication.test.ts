@@ -96,6 +96,16 @@ suite('config entry replication', () => {
     duty.stop()
   })
 
+  test('detects a rollback in the primary that has given an entry the same index again', async () => {
+    const { duty, answer, entries } = setup()
+    const web = (Protocol: string) => ({ ...entry('web'), Protocol, ModifyIndex: 9 })
+    duty.start()
+    await answer([], { Index: 9, Entries: [web('grpc')] })
+    await answer([], { Index: 9, Entries: [web('http')] })
+    assert.equal((entries()[0] as ServiceDefaults).Protocol, 'http')
+    duty.stop()
+  })
+
   test('writes and deletes entries that depend on each other, in whatever order they come', async () => {
     const { duty, answer, names } = setup()
     const router = { Kind: 'service-router', Name: 'web', Routes: null }

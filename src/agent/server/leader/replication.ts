@@ -2,6 +2,7 @@
  * Replicates config entries and intentions from the primary datacenter while this server leads a secondary. It watches
  * them there and proposes the differences (core/leader/replication.ts).
  */
+import { createHash } from 'node:crypto'
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { configReplication, intentionReplication } from '../../../core/leader/replication.ts'
@@ -214,8 +215,9 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   return duty
 }
 
-function versionOf({ Kind, Name, ModifyIndex }: ConfigEntry): string {
-  return `${Kind}/${Name}/${ModifyIndex}`
+function versionOf(entry: ConfigEntry): string {
+  // After a rollback of the primary, an entry may have other content at the same index.
+  return createHash('sha256').update(JSON.stringify(entry)).digest('base64')
 }
 
 function deletes({ body }: Command): boolean {
