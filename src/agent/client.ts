@@ -183,6 +183,7 @@ function startSources({ config, carryOver, disposables }: NodeDeps, deps: Source
     const server = serverInfo(member)
     if (server === undefined) return
     const gone = event !== 'join' && event !== 'update'
+    if (member.foreign !== undefined) streams?.onForeignServer()
     streams?.onServerEvent(server, gone)
     if (!gone) void router.rejoin.catalogUpdated().then(() => watched.retry())
   })

@@ -84,6 +84,8 @@ export interface HttpRequest {
   openStreams?: number
   /** Minimum interval between two events of a streamed response. Set for the agent's internal requests. */
   eventIntervalMs?: number
+  /** It is one of the blocking queries behind an event stream. */
+  isOfEventStream?: boolean
   /** Set when the agent retries an internal request: the error of the previous attempt, which was already logged. */
   previousError?: string | undefined
   /** Calls `run` once if the client disconnects before the response is sent; in a microtask if it already has. */

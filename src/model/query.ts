@@ -19,6 +19,11 @@ export interface QueryOptions {
   AllowNotModifiedResponse?: boolean
   /** A Proconsul extension between servers (agent/network/rpc/consul-cache.ts). */
   NoLowerIndex?: boolean
+  /**
+   * A Proconsul extension for blocking queries that keep a copy current. If the query loses its server, it is sent again
+   * without its index: the next server may have another history, in which that index is far off or means another result.
+   */
+  RereadAfterLoss?: boolean
 }
 
 export interface QueryMeta {

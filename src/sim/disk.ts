@@ -57,6 +57,14 @@ export class SimDisk {
     this.logFiles = new SimLogFiles(world, seededRandom(random.int(2 ** 31)))
   }
 
+  /** Takes the content of another disk, on which no write is in progress. */
+  copyFrom(other: SimDisk): void {
+    for (const [name, file] of other.logFiles.files) this.logFiles.files.set(name, structuredClone(file))
+    this.snapshots = structuredClone(other.snapshots)
+    this.walState = other.walState
+    this.begun = other.begun
+  }
+
   get full(): boolean {
     return this.logFiles.full
   }

@@ -116,7 +116,10 @@ export class LiveQuery {
     if (this.#asksLeader) return this.#index > 0 ? CONSISTENT : {}
     const consistency = source === 'leader' ? CONSISTENT : { AllowStale: true }
     if (waitMs === undefined) return consistency
-    return { ...consistency, MinQueryIndex: this.#after, MaxQueryTime: waitMs * NANOS_PER_MS }
+    const blocking = { ...consistency, MinQueryIndex: this.#after, MaxQueryTime: waitMs * NANOS_PER_MS }
+    // The layers below retry a read by themselves, so `onFailure` does not learn of a short outage.
+    const mayChangeServer = this.#after > 0 && source !== 'one-server'
+    return mayChangeServer ? { ...blocking, RereadAfterLoss: true } : blocking
   }
 
   /**

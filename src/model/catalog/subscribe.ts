@@ -1,5 +1,5 @@
 /** Types of the event streams that client agents since Consul 1.10 use instead of blocking health queries. */
-import type { Index } from '../../base/text/units.ts'
+import type { Index, Millis } from '../../base/text/units.ts'
 import type { CheckServiceNode } from './health-methods.ts'
 
 /** Topics: instances by service name, or by the service for which they accept mesh connections. */
@@ -59,7 +59,7 @@ export interface ServiceHealthUpdate {
   CheckServiceNode: CheckServiceNode
 }
 
-/** Exactly one of the optional fields is set. */
+/** Exactly one of the optional fields is set, besides `UptimeMs`. */
 export interface SubscribeEvent {
   Index: Index
   EndOfSnapshot?: boolean
@@ -67,4 +67,6 @@ export interface SubscribeEvent {
   /** The changes made by one log entry. */
   EventBatch?: { Events: SubscribeEvent[] | null } | null
   ServiceHealth?: ServiceHealthUpdate | null
+  /** Proconsul only, in the event that resumes a view: for how long the server has been running. */
+  UptimeMs?: Millis
 }

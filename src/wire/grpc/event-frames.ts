@@ -1,5 +1,5 @@
 /** Encodes subscription events as gRPC messages, and joins encoded ones into a batch without encoding them again. */
-import type { Index } from '../../base/text/units.ts'
+import type { Index, Millis } from '../../base/text/units.ts'
 import type { SubscribeEvent } from '../../model/catalog/subscribe.ts'
 import { Writer } from '../protobuf/writer.ts'
 import { frame, PREFIX_BYTES } from './frames.ts'
@@ -34,5 +34,5 @@ export function batchFrame(index: Index, events: readonly Uint8Array[]): Uint8Ar
  * nothing; Consul's reject that outside a snapshot, but accept an empty batch. For them the two fields are a `oneof`,
  * of which the later counts.
  */
-export const resumedFrame = (index: Index): Uint8Array =>
-  eventFrame({ Index: index, EndOfSnapshot: true, EventBatch: { Events: [] } })
+export const resumedFrame = (index: Index, uptimeMs: Millis): Uint8Array =>
+  eventFrame({ Index: index, EndOfSnapshot: true, EventBatch: { Events: [] }, UptimeMs: Math.floor(uptimeMs) })

@@ -278,4 +278,5 @@ export const subscribeEvent = message<SubscribeEvent>({
     4,
     message<{ Events: SubscribeEvent[] | null }>({ Events: messages(1, message<SubscribeEvent>(single)) }),
   ),
+  UptimeMs: uint(1000),
 })

@@ -16,6 +16,7 @@ export const QUERY_OPTIONS = {
   Filter: text,
   AllowNotModifiedResponse: optional(bool),
   NoLowerIndex: sparse(bool),
+  RereadAfterLoss: sparse(bool),
 }
 
 export const TO_DATACENTER = { Datacenter: text }

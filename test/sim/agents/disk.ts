@@ -48,6 +48,15 @@ export class DataDirectory {
     ]
   }
 
+  /** Takes the content of another directory, as from a snapshot of its volume. */
+  async copyFrom(other: DataDirectory): Promise<void> {
+    this.#raft.copyFrom(other.#raft)
+    for (const name of other.#written) {
+      this.#written.add(name)
+      await this.smallFiles.writeFile(name, (await other.smallFiles.readFile(name))!)
+    }
+  }
+
   crash(): void {
     this.#raft.crash()
   }

@@ -11,6 +11,7 @@ type KeyArgs = Partial<ServiceSpecificRequest & NodeSpecificRequest & KeyRequest
 const NOT_SELECTORS = new Set([
   ...['MinQueryIndex', 'MaxQueryTime', 'AllowStale', 'RequireConsistent', 'UseCache', 'MaxStaleDuration'],
   ...['MaxAge', 'MustRevalidate', 'StaleIfError', 'Token', 'ServiceName', 'Node', 'Key', 'TagFilter', 'ServiceTags'],
+  'RereadAfterLoss',
 ])
 
 /** Every argument counts unless it is known not to, so that a new one cannot merge two results. */

@@ -50,6 +50,11 @@ export function withRemainingWait<A>(args: A, elapsedMs: Millis, times: QueryTim
   return { ...args, MaxQueryTime: remainingMs * NANOS_PER_MS }
 }
 
+/** The arguments for a further attempt of a call that has lost its server. See `RereadAfterLoss`. */
+export function afterLoss<A>(args: A): A {
+  return (args as QueryOptions).RereadAfterLoss ? { ...args, MinQueryIndex: 0 } : args
+}
+
 /**
  * The error of a waiting read that has run out of time. Agents retry after `no-leader`, which would keep a lock's
  * holder from learning of the loss, so only a read that arrived when the leader was long gone gets that.

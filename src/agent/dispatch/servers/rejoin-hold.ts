@@ -51,7 +51,7 @@ export function catalogWaitMs(
   config: QueryTimes & Pick<RuntimeConfig, 'rpcHoldTimeout'>,
 ): Millis {
   // After a failure, a live query reads without an index. Its callers have its earlier result meanwhile.
-  const isRefresh = Boolean(args.MaxQueryTime) && Number.isFinite(age?.freshAt())
+  const isRefresh = args.RereadAfterLoss || (Boolean(args.MaxQueryTime) && Number.isFinite(age?.freshAt()))
   const blocksMs = args.MinQueryIndex || isRefresh ? waitMsOf(args, config) : 0
   return args.AllowStale ? blocksMs : Math.max(blocksMs, config.rpcHoldTimeout)
 }

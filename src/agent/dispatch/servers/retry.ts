@@ -16,7 +16,7 @@ import { idRefusalOf } from '../../../model/write-id.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { ConnectionLost } from '../../network/rpc/pool.ts'
 import type { IdentifiedWrite, IdentifiedWrites } from '../writes/identified-writes.ts'
-import { Hold, type QueryTimes, withRemainingWait } from './hold.ts'
+import { afterLoss, Hold, type QueryTimes, withRemainingWait } from './hold.ts'
 
 /** Maximum jittered backoff between attempts, as a fraction of the RPC hold timeout. */
 const BACKOFF_FRACTION = 1 / 16
@@ -68,7 +68,7 @@ class Attempts<M extends Method, Target extends { address: string }> {
   readonly #deps: RetryDeps
   readonly #route: Route<M, Target>
   readonly #method: M
-  readonly #args: Args<M>
+  #args: Args<M>
   readonly #context: CallContext
   /** Set if this agent has given the call its identity. */
   readonly #write: IdentifiedWrite | undefined
@@ -150,6 +150,9 @@ class Attempts<M extends Method, Target extends { address: string }> {
       wasHeld: attempt.tookMs > SILENCE_MS,
     })
     if (next === 'none') throw reported
+    // A server shares its history with each of its leaders, and one that limits a call is still there.
+    const mayMeetOtherHistory = route.hop !== 'leader' && failure !== 'server-limit' && failure !== 'leader-limit'
+    if (mayMeetOtherHistory) this.#args = afterLoss(this.#args)
     return next
   }
 

@@ -1,6 +1,9 @@
 /**
  * A client agent's subscriptions to service health, as sources of live queries. A stream belongs to one server and
  * never retries. Source: Consul's agent/submatview (rpc_materializer.go, materializer.go).
+ *
+ * After a wipe or a rollback of the servers, a view's index may mean another state. So a view is resumed only by a
+ * server of the same cluster that was already running while the view was served.
  */
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
@@ -10,6 +13,7 @@ import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import type { Http2ClientCall, Http2Peer } from '../../../host/http2/client.ts'
 import { IDLE_PROBE_MS } from '../../../host/net/watchdog.ts'
+import { ageOf } from '../../../host/wall-steps.ts'
 import type { ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import { SERVICE_HEALTH, SERVICE_HEALTH_CONNECT, type SubscribeEvent } from '../../../model/catalog/subscribe.ts'
@@ -50,9 +54,9 @@ export interface StreamedInstances {
 /**
  * Why a stream ended. `unserved`: the server does not support streaming. `denied`: it rejected the token. `reset`: it
  * asked for the view to be discarded. `behind`: its state is older than the result. `closed`: it is no longer needed.
- * `lost`: any other failure.
+ * `unproven`: it has resumed the view, but may have another history. `lost`: any other failure.
  */
-export type EndReason = 'unserved' | 'denied' | 'reset' | 'behind' | 'closed' | 'lost'
+export type EndReason = 'unserved' | 'denied' | 'reset' | 'behind' | 'closed' | 'unproven' | 'lost'
 
 export class StreamEnded extends Error {
   readonly reason: EndReason
@@ -64,7 +68,7 @@ export class StreamEnded extends Error {
 }
 
 export interface HealthStreamsDeps {
-  host: Pick<Host, 'now' | 'scheduler' | 'wake' | 'random'>
+  host: Pick<Host, 'now' | 'scheduler' | 'wake' | 'random' | 'wallSteps'>
   datacenter: string
   peers: Peers
   pool: Pick<Pool, 'watchStream'>
@@ -79,6 +83,7 @@ export class HealthStreams {
   /** Servers without streaming, by name, with the time until which they are skipped. */
   readonly #unsupportedUntil = new Map<string, Instant>()
   #open = 0
+  #changedClusterAt: Instant = NEVER
 
   constructor(deps: HealthStreamsDeps) {
     this.#deps = deps
@@ -94,9 +99,12 @@ export class HealthStreams {
     return this.#deps.router.of(this.#deps.datacenter).find((server) => this.accepts(server))
   }
 
-  /** @param resumed the view of an earlier stream, which spares the server a snapshot if it has the changes since */
-  open(server: ServerInfo, args: ServiceSpecificRequest, resumed?: View): HealthStream {
+  /** @param earlier the view of an earlier stream, which spares the server a snapshot if it has the changes since */
+  open(server: ServerInfo, args: ServiceSpecificRequest, earlier?: View): HealthStream {
     const { host, datacenter, router, log } = this.#deps
+    // A Consul server resumes any view with a matching index, and does not tell its uptime.
+    const mayResume = server.proconsul === true && earlier !== undefined && earlier.servedAt > this.#changedClusterAt
+    const resumed = mayResume ? earlier : undefined
     const id = 1 + host.random.int(Number.MAX_SAFE_INTEGER)
     const isLocal = (args.Datacenter || datacenter) === datacenter
     const request = { id, isLocal, bytes: this.#request(args, resumed?.index ?? 0, id) }
@@ -106,7 +114,7 @@ export class HealthStreams {
       if (end === 'closed' || end === 'denied') return
       log.debug('event stream ended', { service: args.ServiceName, server: server.name, end })
       if (end === 'unserved') this.#onUnsupported(server)
-      else if (end !== 'reset') router.failed(server)
+      else if (end !== 'reset' && end !== 'unproven') router.failed(server)
     })
   }
 
@@ -118,6 +126,11 @@ export class HealthStreams {
   onServerEvent({ name, address }: ServerInfo, gone: boolean): void {
     this.#unsupportedUntil.delete(name)
     if (gone) this.#deps.peers.evict(address)
+  }
+
+  /** Reports that a server belongs to another cluster than this agent, as all do when it changes its cluster. */
+  onForeignServer(): void {
+    this.#changedClusterAt = this.#deps.host.now()
   }
 
   #onUnsupported({ name }: ServerInfo): void {
@@ -151,10 +164,11 @@ export class HealthStream implements AgeSource {
   readonly server: ServerInfo
   /** Resolves once the server's status is recent, or a probe has failed. */
   readonly whenStatusKnown: Promise<void>
-  /**
-   * Whether the view follows the server's state. A Consul server sends nothing if the view that it resumes is current.
-   */
-  isCurrent: boolean
+  /** Whether the view follows the server's state. */
+  isCurrent = false
+  readonly #openedAt: Instant
+  /** The view that is to be resumed, until the server's first event. */
+  #offered: View | undefined
   /** When the server began to send the changes since the view that it resumes; undefined after a snapshot. */
   #resumedAt: Instant | undefined
   readonly #deps: HealthStreamsDeps
@@ -187,7 +201,8 @@ export class HealthStream implements AgeSource {
   ) {
     this.view = resumed
     this.server = server
-    this.isCurrent = resumed !== undefined && !server.proconsul
+    this.#openedAt = deps.host.now()
+    this.#offered = resumed
     this.#incoming = resumed === undefined ? new View() : undefined
     this.#resumedAt = resumed && deps.host.now()
     this.#deps = deps
@@ -247,6 +262,7 @@ export class HealthStream implements AgeSource {
     this.#stopProbing()
     this.ended = reason
     if (reason !== 'lost' && reason !== 'unserved') this.view = undefined
+    if (this.view !== undefined && this.isCurrent) this.view.servedAt = Math.max(this.#openedAt, this.#freshAt)
     this.#cancelTimeout?.()
     this.#call?.cancel()
     this.#onEnd(reason)
@@ -305,9 +321,7 @@ export class HealthStream implements AgeSource {
         onError(error)
       }
     }
-    // A Consul server sends nothing if the view that it resumes is current. Gossip tells whether it has failed.
-    if (server.proconsul === true || this.view === undefined)
-      this.#cancelTimeout = host.wake(host.now() + FIRST_EVENT_MS, () => this.close('lost'))
+    this.#cancelTimeout = host.wake(host.now() + FIRST_EVENT_MS, () => this.close('lost'))
     try {
       this.#call = peer.call(SUBSCRIBE_PATH, HEADERS, request.bytes, {
         data,
@@ -338,14 +352,23 @@ export class HealthStream implements AgeSource {
   }
 
   #apply(event: SubscribeEvent): void {
+    if (this.ended !== undefined) return
+    const offered = this.#offered
+    this.#offered = undefined
     if (event.NewSnapshotToFollow) {
       this.#incoming = new View()
       this.#resumedAt = undefined
-    } else if ((this.#incoming ?? this.view!).apply(event)) {
+    } else if (offered !== undefined && !this.#wasRunningWith(offered, event)) this.close('unproven')
+    else if ((this.#incoming ?? this.view!).apply(event)) {
       this.view = this.#incoming ?? this.view
       this.#incoming = undefined
       this.#changed = true
     }
+  }
+
+  /** Earlier releases report no uptime. */
+  #wasRunningWith(view: View, { UptimeMs = 0 }: SubscribeEvent): boolean {
+    return UptimeMs > ageOf(this.#deps.host, view.servedAt)
   }
 
   #deliver(): void {

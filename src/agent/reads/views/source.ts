@@ -8,6 +8,7 @@ import type { Index, Millis } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import { POLICIES } from '../../../core/live/policies.ts'
 import type { Failure } from '../../../core/live/query.ts'
+import { deepEqual } from '../../../core/store/catalog/same.ts'
 import type { Host } from '../../../host/host.ts'
 import type { ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
@@ -142,6 +143,8 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
   #resumed: View | undefined
   /** The leader gave the result, and nothing has failed since. */
   #isFromLeader = false
+  /** The result is that of an earlier stream, or of the leader. */
+  #isInterrupted = false
 
   /** @param index that of a result which this agent has already served */
   constructor(deps: StreamSourceDeps, key: string, subject: ServiceSpecificRequest, index?: Index) {
@@ -198,8 +201,15 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
     if (this.result === undefined && failureOf(error) === 'no-leader') return 'final'
     if (!(error instanceof StreamEnded)) return failureOf(error) === 'refused' ? 'final' : 'other'
     if (error.reason === 'denied' || this.#deps.streams.preferred() === undefined) return 'final'
-    if (error.reason === 'unserved') return 'elsewhere'
+    if (error.reason === 'unserved' || error.reason === 'unproven') return 'elsewhere'
     return error.reason === 'reset' ? 'revoked' : 'other'
+  }
+
+  /** The next server may have another history, in which the result differs although its index does not. */
+  override onReply(result: StreamedInstances, replaces: boolean): void {
+    const held = this.#isInterrupted ? this.result : undefined
+    this.#isInterrupted = this.#stream === undefined
+    super.onReply(result, replaces || (held !== undefined && !deepEqual(held.Nodes, result.Nodes)))
   }
 
   override onError(error: unknown, attempt: FailedAttempt): void {
@@ -223,6 +233,7 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
   protected override interrupt(hasFailed: boolean): void {
     this.#stream?.close()
     this.#stream = undefined
+    this.#isInterrupted = true
     super.interrupt(hasFailed)
   }
 }

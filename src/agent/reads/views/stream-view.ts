@@ -4,7 +4,7 @@
  * agent/rpcclient/health (view.go).
  */
 import { sizeOf } from '../../../base/cache/heap-size.ts'
-import type { Index } from '../../../base/text/units.ts'
+import type { Index, Instant } from '../../../base/text/units.ts'
 import { serviceKey } from '../../../core/store/engine/tables.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import { DEREGISTER, type ServiceHealthUpdate, type SubscribeEvent } from '../../../model/catalog/subscribe.ts'
@@ -17,6 +17,8 @@ export class View {
   index: Index = 0
   /** True after an event that did not raise the index: servers split a large change and index only its last part. */
   partial = false
+  /** The server that sent it was still running at this time. Set when a stream ends. */
+  servedAt: Instant = Number.NEGATIVE_INFINITY
   /** The estimated size of the instances. */
   bytes = 0
   /** Sorted, and parallel to `#instances`. */

@@ -122,6 +122,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true, carry
   }
   return {
     leader,
+    streams,
     rpcWaits,
     shows,
     /** The result of the request that opens the subscription. */
@@ -162,6 +163,7 @@ const snapshotOf = (Index: number, ...nodes: string[]): SubscribeEvent[] => [
   ...nodes.map((node) => event(Index, node)),
   { Index, EndOfSnapshot: true },
 ]
+const resumed = (Index: number, UptimeMs: number): SubscribeEvent => ({ Index, EndOfSnapshot: true, UptimeMs })
 const NEW_SNAPSHOT: SubscribeEvent = { Index: 0, NewSnapshotToFollow: true }
 
 suite('streamed health', () => {
@@ -229,7 +231,7 @@ suite('streamed health', () => {
     first.end()
     const second = await subscription()
     assert.deepEqual([second.server, second.index, first.paused], ['b', 5, false])
-    second.send(event(7, 'z'))
+    second.send(resumed(5, 60_000), event(7, 'z'))
     assert.equal(await shows(5), '7 x z')
   })
 
@@ -247,22 +249,39 @@ suite('streamed health', () => {
     assert.equal(await shows(), '7 y')
   })
 
-  for (const [proconsul, last] of [
-    [false, 'b'],
-    [true, 'c'],
-  ] as const) {
-    test(`${proconsul ? 'leaves a Proconsul' : 'stays with a Consul'} server that is silent after a failover`, async () => {
-      const { asked: subscription, fireTimers } = setup({ proconsul })
+  test('leaves a server that is silent after a failover', async () => {
+    const { asked: subscription, fireTimers } = setup()
+    const first = await subscription()
+    first.send(...snapshotOf(5, 'x'))
+    first.end()
+    const second = await subscription()
+    fireTimers(16_000)
+    await settled()
+    fireTimers()
+    assert.deepEqual([(await subscription()).server, second.cancelled], ['c', true])
+  })
+
+  for (const [what, proconsul, UptimeMs] of [
+    ['Consul', false, undefined],
+    ['an earlier release', true, 0],
+    ['a server that has started since', true, 1_000],
+    ['a server of another cluster', true, undefined],
+  ] as const)
+    test(`takes a snapshot from ${what}, and wakes its callers if that differs at the same index`, async () => {
+      const { asked: subscription, shows, fireTimers, streams } = setup({ proconsul })
       const first = await subscription()
-      first.send(...snapshotOf(5, 'x'))
-      first.end()
-      const second = await subscription()
-      fireTimers(16_000)
+      first.send(...snapshotOf(5, 'lost'))
       await settled()
-      fireTimers()
-      assert.deepEqual([(await subscription()).server, second.cancelled], [last, proconsul])
+      const waiting = shows(5)
+      await fireTimers(2_000)
+      if (what === 'a server of another cluster') streams.onForeignServer()
+      first.end()
+      if (UptimeMs !== undefined) (await subscription()).send(resumed(5, UptimeMs))
+      const next = await subscription()
+      assert.deepEqual([next.server, next.index], ['b', 0])
+      next.send(...snapshotOf(5, 'new'))
+      assert.equal(await waiting, '5 new')
     })
-  }
 
   test('rejects an older snapshot, unless the leader has it too', async () => {
     const { asked: subscription, shows, fireTimers, leader } = setup()

@@ -17,7 +17,7 @@ import { metaAt, type QueryOptions } from '../../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../../model/rpc.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { LiveStore } from '../../dispatch/live/store.ts'
-import { withRemainingWait } from '../../dispatch/servers/hold.ts'
+import { afterLoss, withRemainingWait } from '../../dispatch/servers/hold.ts'
 import { filterOf } from './queries.ts'
 import type { Holder, StreamSource } from './source.ts'
 import type { Sources } from './sources.ts'
@@ -86,11 +86,15 @@ export class WatchedReads {
     const arrivedAt = host.now()
     const until = arrivedAt + Math.min(MaxQueryTime || config.defaultQueryTime, config.maxQueryTime) / NANOS_PER_MS
     if (after > 0) age?.follow({ freshAt: () => freshAtWith(source, after) })
+    const isFallback = source.closed
+    // A source that starts from nothing cannot tell whether the caller's index is of the same history.
+    const isReread = args.RereadAfterLoss === true && source.result === undefined
     const first = source.result ?? (await source.wait(0, Math.max(until, host.now() + FIRST_RESULT_MS), signal))
-    if (first !== 'replaced' && source.result !== undefined && source.index <= after)
+    if (first !== 'replaced' && !isReread && source.result !== undefined && source.index <= after)
       await source.wait(after, until, signal)
     const { result } = source
-    if (result === undefined) return send(withRemainingWait(args, host.now() - arrivedAt, config))
+    if (result === undefined)
+      return send(withRemainingWait(isFallback ? args : afterLoss(args), host.now() - arrivedAt, config))
     const meta = metaAt(host.now(), { freshAt: source.watch.age.freshAt(), knownLeader: source.knowsLeader })
     if (!MaxStaleDuration || meta.LastContact <= MaxStaleDuration) {
       const Nodes = await host.scheduler.run(filter.select(result.Nodes), signal)

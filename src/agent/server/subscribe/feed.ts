@@ -28,6 +28,8 @@ export interface FeedDeps {
   host: Pick<Host, 'now' | 'wake'>
   scheduler: Scheduler
   admission: Admission
+  /** When this server began to run. */
+  startedAt: Instant
   openView(): View
   /** Every change that was acknowledged before this time has been enqueued. */
   freshAt(): Instant
@@ -105,7 +107,7 @@ export class Feed implements ReaderOwner {
     const link = this.#log.resumeAt(index)
     if (link === undefined) return false
     this.#add(reader)
-    reader.subscriber.sendShared(resumedFrame(index))
+    reader.subscriber.sendShared(resumedFrame(index, this.#deps.host.now() - this.#deps.startedAt))
     reader.resume(link, index)
     return true
   }

@@ -57,6 +57,7 @@ export class Publisher {
   readonly #store: Store
   readonly #scheduler: Scheduler
   readonly #admission: Admission
+  readonly #startedAt: Instant
   readonly #subjects = new Map<string, Feed>()
   /** Counts what the feeds hold for later subscribers. */
   readonly #cached = new BoundedCache<Feed>({}, { onEvict: (feed) => feed.dropCaches(Number.POSITIVE_INFINITY) })
@@ -79,6 +80,7 @@ export class Publisher {
   ) {
     this.#stateFreshAt = freshAt
     this.#host = host
+    this.#startedAt = host.now()
     this.#store = store
     this.#scheduler = scheduler
     this.#admission = new Admission(host, SNAPSHOTS)
@@ -270,6 +272,7 @@ export class Publisher {
       host: this.#host,
       scheduler: this.#scheduler,
       admission: this.#admission,
+      startedAt: this.#startedAt,
       openView: () => this.#view(subject),
       freshAt: () => this.#tasks[0]?.after ?? this.#stateFreshAt(),
       onResize: () => this.#count(feed),

@@ -111,7 +111,7 @@ function cacheSeconds(text: string): Nanos {
   return Number(BigInt.asIntN(64, seconds * BigInt(NANOS_PER_SECOND)))
 }
 
-export function readWait({ params }: RpcExchange, options: QueryOptions): void {
+export function readWait({ params, request }: RpcExchange, options: QueryOptions): void {
   const wait = params.get('wait')
   if (wait !== '') {
     const nanos = parseGoDuration(wait)
@@ -122,6 +122,7 @@ export function readWait({ params }: RpcExchange, options: QueryOptions): void {
   if (index !== '') {
     if (parseUint64(index) === undefined) throw new HttpError(400, 'Invalid index')
     options.MinQueryIndex = Number(index)
+    if (request.isOfEventStream) options.RereadAfterLoss = true
   }
 }
 

@@ -289,6 +289,7 @@ class Source {
       header: (name) => (name === 'accept' ? undefined : request.header(name)),
       body: request.body,
       tooLarge: false,
+      isOfEventStream: true,
       remote: request.remote,
       onAbort: (listener) => void this.#abortListeners.push(listener),
     }

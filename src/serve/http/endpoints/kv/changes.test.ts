@@ -22,3 +22,13 @@ test('the next batch is requested with the index up to which the backlog was che
   await api.request('GET', '/v1/kv-changes/a?after=5')
   assert.equal(api.calls.at(-1)!.args.Checked, 9)
 })
+
+test('an open feed is gone when the cluster has gone back behind its position', async () => {
+  const api = makeTestHttpApi()
+  api.stubs.set('KVS.Changes', ({ Now }) => {
+    if (api.calls.length <= 1) return QUIET
+    if (api.calls.length > 10) throw new Error('the feed goes on')
+    return Now ? { ...QUIET, Through: 4, Checked: 4 } : { ...QUIET, Checked: 0 }
+  })
+  assert.match((await api.request('GET', '/v1/kv-changes/a')).text, /event: gone\n.*has not reached this index/)
+})

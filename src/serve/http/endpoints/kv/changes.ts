@@ -104,8 +104,11 @@ async function* events(
     let batch = first
     yield* changeEvents(batch)
     while (!exchange.disconnected && !exchange.backend.stopping.aborted) {
-      const wait = batch.More ? {} : { MinQueryIndex: Math.max(batch.Through, 1), MaxQueryTime: WAIT }
-      batch = await read({ ...argsAfter(batch), Checked: batch.Checked, ...wait })
+      const wait = { MinQueryIndex: Math.max(batch.Through, 1), MaxQueryTime: WAIT, RereadAfterLoss: true }
+      batch = await read({ ...argsAfter(batch), Checked: batch.Checked, ...(!batch.More && wait) })
+      // The server lags, or the cluster has gone back to an earlier state and will use the position again.
+      const isAheadOfServer = batch.Gone === null && batch.Changes === null && batch.Checked === 0
+      if (isAheadOfServer) batch = await firstBatch(read, batch)
       if (batch.Gone !== null) return yield goneEvent(batch.Gone)
       if (batch.Changes === null) yield positionEvent(batch)
       else yield* changeEvents(batch)
