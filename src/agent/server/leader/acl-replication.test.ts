@@ -8,8 +8,10 @@ import { memoryRows } from '../../../core/store/engine/memory.ts'
 import { makeStore } from '../../../core/store/store.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import type { Command } from '../../../model/command.ts'
+import { ConsulError } from '../../../model/errors.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import { timeOf } from '../../../model/time.ts'
+import { isAllowed } from '../../raft/growth.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 
 const policy = (ID: string, text: string): AclPolicy => ({
@@ -44,7 +46,7 @@ const token = (AccessorID: string, SecretID = `secret-of-${AccessorID}`): AclTok
 })
 
 /** A fake primary whose blocking list queries the test resolves. */
-function setup() {
+function setup({ memory = { isFull: false } } = {}) {
   const store = makeStore(memoryRows())
   const primary = {
     policies: [policy('a', '1'), policy('b', '1')],
@@ -105,7 +107,12 @@ function setup() {
         })
       },
     } as never,
-    replica: { propose: async (command: Command) => store.apply(++index, command) },
+    replica: {
+      async propose(command: Command) {
+        if (memory.isFull && !store.read((txn) => isAllowed(txn, command, 'full'))) throw new ConsulError('memory-full')
+        return store.apply(++index, command)
+      },
+    },
     tokens: {
       get: () => secret.replication,
       onChange: (run: typeof changed) => {
@@ -160,6 +167,19 @@ const holder = (roles: string[], ...policies: string[]) => ({
 const LISTS = ['ACL.PolicyList', 'ACL.RoleList', 'ACL.TokenList']
 
 suite('ACL replication', () => {
+  test('updates a policy although the memory is too full for a new one', async () => {
+    const memory = { isFull: false }
+    const { duty, primary, policies, warnings, publish, setToken } = setup({ memory })
+    duty.start()
+    setToken('x')
+    await publish(5)
+    memory.isFull = true
+    primary.policies = [policy('a', '2'), policy('b', '1'), policy('c', '1')]
+    await publish(6)
+    assert.deepEqual(policies(), ['a2', 'b1'])
+    assert.match(warnings.join(), /memory limit/)
+  })
+
   test('starts once there is a token, and restarts when it changes', () => {
     const { duty, calls, setToken } = setup()
     duty.start()

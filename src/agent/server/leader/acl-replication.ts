@@ -18,6 +18,7 @@ import { timeOf, ZERO_TIME } from '../../../model/time.ts'
 import type { AgentTokens } from '../../acl/tokens.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { type Watch, watchQuery } from '../../dispatch/live/watch.ts'
+import { resultOrMemoryFull } from '../../raft/growth.ts'
 import type { Replica } from '../../raft/replica.ts'
 import { aclKinds, type Kind, type Listed } from './acl-kinds.ts'
 import type { Duty } from './leadership.ts'
@@ -175,13 +176,20 @@ async function sync<Row>(
   { updates: waiting, deletions, mayDelete }: Holds,
   signal: CancelSignal,
 ): Promise<{ overdue: number; forced: number }> {
-  async function write(commands: Command[]): Promise<void> {
+  let memoryFull: ConsulError | undefined
+  /** @returns false if the leader's memory is too full for a command, which must not hold up the later revocations */
+  async function write(commands: Command[]): Promise<boolean> {
     for (const command of commands) {
       // After a restart of the replication, these rows may be older than the stored ones.
       if (signal.aborted) throw new Error('replication has been restarted')
-      const { result } = await replica.propose(command)
+      const result = await resultOrMemoryFull(replica.propose(command))
+      if (result instanceof ConsulError) {
+        memoryFull = result
+        return false
+      }
       if (result.kind === 'failed') throw new ConsulError('refused', result.message)
     }
+    return true
   }
   const local = new Map(store.read((txn) => [...kind.listLocal(txn)]).map((row) => [row.id, row]))
   const removed = new Set(local.keys())
@@ -207,11 +215,14 @@ async function sync<Row>(
         if (waiting.hold(kind.idOf(row), host.now())) overdue.push(row)
       }
     }
-    if (complete.length > 0) await write(store.read((txn) => kind.upsert(txn, complete)))
+    const upsert = (rows: Row[]) => write(rows.length === 0 ? [] : store.read((txn) => kind.upsert(txn, rows)))
+    // Near its memory limit, the leader still accepts a command that only updates rows.
+    if (!(await upsert(complete))) await upsert(complete.filter((row) => local.has(kind.idOf(row))))
     await write(store.read((txn) => kind.revoke(txn, overdue)))
     overdueCount += overdue.length
   }
   waiting.keepOnly(held)
+  if (memoryFull !== undefined) throw memoryFull
   const updates = changed.length - held.size
   if (due.length + updates > 0) log.debug(`replicated ACL ${kind.plural}`, { updates, deletions: due.length })
   return { overdue: overdueCount, forced: mustWait ? due.length : 0 }
