@@ -49,7 +49,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const pools = await openPools(deps)
   const agent = withPorts(deps, pools.ports)
   const { config } = agent
-  const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL), host), stop)
+  const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL, pools.cluster), host), stop)
   const routing = {
     host,
     pools,
@@ -171,7 +171,7 @@ function startSources({ config, carryOver, disposables }: NodeDeps, deps: Source
   const log = host.log.named('client').named('streams')
   const peers = config.streamingBackend ? disposables.adopt(makePeers(host), stop) : undefined
   if (peers !== undefined) router.monitor.watch(peers)
-  const streams = peers && new HealthStreams({ host, datacenter, peers, pool, router, log })
+  const streams = peers && new HealthStreams({ host, datacenter, peers, pool, router, cluster: pools.cluster, log })
   const serversEnforceAcls = ofServers(pools, (members) =>
     members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags.acls !== '0'),
   )

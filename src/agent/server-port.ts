@@ -19,6 +19,7 @@ import { serverPeers } from './network/server-peers.ts'
 import { trustMesh } from './network/tls/mesh-roots.ts'
 import type { NodeDeps } from './node.ts'
 import type { RaftState } from './raft/open.ts'
+import { otherClusterCheck } from './server/other-cluster.ts'
 import type { Subscriptions } from './server/subscribe/serve.ts'
 import { serveSubscriptions } from './server/subscribe/serve.ts'
 import { memoryLimitBytes } from './telemetry/memory.ts'
@@ -52,13 +53,14 @@ interface Served {
 }
 
 export function servePort(
-  { config, host, tls, carryOver, restarts, disposables }: NodeDeps,
+  { config, host, tls, carryOver, restarts, enrollment, disposables }: NodeDeps,
   served: Served,
 ): Subscriptions {
   const { port, raft, pools, forwarding, acls, features, rpc, snapshots, services } = served
   const { store, replica } = raft
   const servers = () => (pools.wan?.serf.members() ?? []).concat(pools.lanServers())
   const log = host.log.named('server')
+  const isOtherCluster = otherClusterCheck({ config, enrollment }, pools.cluster, replica)
   const subscriptions = serveSubscriptions({
     config,
     host: forwarding.dialer,
@@ -68,6 +70,7 @@ export function servePort(
     router: forwarding.router,
     localTokens: forwarding.localTokens,
     resolveToken: acls.resolveToken,
+    isOtherCluster,
     limited: rpc.gate,
     forwardedMethods: services.forwardedMethods,
     log,
@@ -87,6 +90,7 @@ export function servePort(
       },
       valueBytesMax: Math.max(config.kvMaxValueSize, config.txnMaxReqLen),
       markOf: subscriptions.markOf,
+      isOtherCluster,
     },
     bootstrap: bootstrapCaller(rpc.gate, config),
     // Accepted without federation through gateways too, so that it can be enabled one server at a time.

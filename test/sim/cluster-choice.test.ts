@@ -164,6 +164,34 @@ for (const isRestarted of [true, false])
       LONG_MS,
     ))
 
+test('no agent reads from an empty server that has taken the address of the leader at once', () =>
+  runIn(new Recovery(3), async (dc) => {
+    await dc.sleep(15_000)
+    const leader = await dc.leader()
+    const agents = [dc.client, ...dc.servers.filter((server) => server !== leader)]
+    leader.crash()
+    await dc.start('renamed', { ...ALONE, bind_addr: leader.ip })
+    const read = async (at: Machine) => {
+      for (const until = dc.world.now + 10_000; dc.world.now < until; await dc.sleep(100))
+        assert.doesNotMatch(await dc.send('GET /v1/kv/writable?consistent', '', { at }), /^404/, at.name)
+    }
+    await Promise.all(agents.map(read))
+  }))
+
+test('a client agent that waits for its servers neither reads from nor registers with the empty one', () =>
+  runIn(new Recovery(3), async (dc) => {
+    await dc.sleep(15_000)
+    for (const server of dc.servers) server.powerOff()
+    await dc.sleep(60_000)
+    const empty = await dc.start('renamed', { ...ALONE, bind_addr: S1 })
+    await dc.until('a write', async () => (await dc.send('PUT /v1/kv/other', '', { at: empty })) === '200 true')
+    await dc.send('PUT /v1/agent/service/register', { Name: 'web' })
+    for (const path of ['health/service/web?cached', 'kv/writable', 'kv/writable?stale'])
+      assert.match(await dc.send(`GET /v1/${path}`), /^500/, path)
+    await dc.sleep(90_000)
+    assert.equal(await dc.send('GET /v1/catalog/service/web', '', { at: empty }), '200 []')
+  }))
+
 test('a repointed name moves a restarted client agent, and so does a shortened list', () =>
   runIn(new Recovery(1), async (dc) => {
     const other = await dc.startOther()

@@ -136,6 +136,19 @@ export class ClusterBoundary implements Boundary {
       .map((node) => ({ ...wireState(node), State: NODE_LEFT, Incarnation: 0 }))
   }
 
+  /** Pings a member's address without a name, so that an agent of another cluster responds whatever its own is. */
+  recheck(name: string): void {
+    const { list, roster } = this.#options
+    const member = roster.get(name)
+    if (member === undefined || this.#verifying.has(name)) return
+    const agent = targetOfMember(member)
+    this.#verifying.add(name)
+    list.ping({ host: agent.host, port: agent.port }, (_, theirs = '') => {
+      this.#verifying.delete(name)
+      this.onResponse(agent, theirs)
+    })
+  }
+
   /** Hearsay removes no member, since it may describe an earlier process at that address. The ack decides. */
   #verify(agent: NamedTarget): void {
     if (this.#memberAt(agent) === undefined || this.#verifying.has(agent.name)) return

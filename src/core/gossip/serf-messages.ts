@@ -93,6 +93,8 @@ export type SerfInput =
   | { kind: 'restore'; ticket: number; state: PushPull }
   /** Contacts the servers now. */
   | { kind: 'reconnect' }
+  /** Another cluster may have taken this member's address. */
+  | { kind: 'recheck'; name: string }
   | { kind: 'leave'; ticket: number }
   | { kind: 'force-leave'; ticket: number; name: string; prune: boolean }
   | { kind: 'user-event'; ticket: number; name: string; payload: Uint8Array | null; coalesce: boolean }
@@ -131,6 +133,8 @@ export interface Serf extends Core<SerfInput, SerfEffect> {
   members(): SerfMember[]
   readonly roster: Pick<Roster, 'size' | 'upCount' | 'servers' | 'named' | 'reportedGoneAt'>
   member(name: string): SerfMember | undefined
+  /** "" while this node has none. */
+  readonly clusterId: string
   /** See `ClusterChoice.isStranded`. */
   readonly isStranded: boolean
   /** See `AddressWatch.needsLookups`. */

@@ -242,6 +242,9 @@ export class Pool implements Serf, Delegate {
       case 'reconnect':
         this.#reconnector.pingServers()
         return
+      case 'recheck':
+        this.#affiliation.boundary.recheck(input.name)
+        return
       case 'leave':
         // A leave goes by name, and would remove the other agent.
         if (this.#conflicts.isNameTaken) this.#done(input.ticket)
@@ -286,6 +289,10 @@ export class Pool implements Serf, Delegate {
 
   member(name: string): SerfMember | undefined {
     return this.#roster.get(name)
+  }
+
+  get clusterId(): string {
+    return this.#affiliation.boundary.clusterId
   }
 
   get isStranded(): boolean {

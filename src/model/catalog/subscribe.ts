@@ -48,6 +48,8 @@ export interface SubscribeRequest {
   PeerName: string
   /** Proconsul only: a random number by which the subscriber asks for the stream's age; 0 for none. */
   WatchID?: number
+  /** Proconsul only: the subscriber's qualified cluster ID. */
+  Cluster?: string
 }
 
 export const REGISTER = 0

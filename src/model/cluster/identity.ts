@@ -43,6 +43,11 @@ export function idsDiffer(a: string, b: string): boolean {
   return a !== b && a !== '' && b !== ''
 }
 
+/** How a caller names its cluster to a server, as in `dc1/0123456789abcdef`; "" without an ID. */
+export function qualifyId(datacenter: string, clusterId: string): string {
+  return clusterId === '' ? '' : `${datacenter}/${clusterId}`
+}
+
 /** Missing and malformed fields are empty. */
 export function parseIdentity(json: string | undefined): IdentityRecord {
   const { ClusterID, DataID, Servers } = attempt(() => JSON.parse(json ?? '{}') as Record<string, unknown>) ?? {}

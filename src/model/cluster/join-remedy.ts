@@ -3,6 +3,8 @@
 const RESET = 'An agent reads encrypt only at its first start: also rename serf/*.keyring in its data_dir'
 
 export const OTHER_CLUSTER = 'belongs to another cluster'
+/** The error of an RPC or a subscription, which has had no effect. */
+export const SERVER_OF_OTHER_CLUSTER = `the server ${OTHER_CLUSTER}`
 export const REFUSED_OTHER_CLUSTER = `refused an agent that ${OTHER_CLUSTER}`
 const LOST_DISK_REMEDY =
   'if a server has lost its data and has started a cluster of its own, stop it, move its data_dir away, and start it with -retry-join=ADDRESS of a server that has the data'

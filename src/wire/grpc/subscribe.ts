@@ -265,6 +265,7 @@ export const subscribeRequest = message<SubscribeRequest>({
     message<NamedSubject>({ Key: text(1), Namespace: text(2), Partition: text(3), PeerName: text(4) }),
   ),
   WatchID: uint(1000),
+  Cluster: text(1001),
 })
 
 /** An event inside a batch, which cannot itself be a batch. */

@@ -38,12 +38,14 @@ export interface CallHeader {
   /** Only in conditional reads and their responses (revalidation.ts). */
   Validator?: string | undefined
   WriteId?: WriteId | undefined
+  /** The caller's qualified cluster ID. It holds for the later calls of the stream too. */
+  Cluster?: string | undefined
 }
 
 /** What a request's header may carry besides its method. */
-export type CallExtensions = Pick<CallHeader, 'Validator' | 'WriteId'>
+export type CallExtensions = Pick<CallHeader, 'Validator' | 'WriteId' | 'Cluster'>
 
-export interface ResponseHeader extends Omit<CallHeader, 'WriteId'> {
+export interface ResponseHeader extends Omit<CallHeader, 'WriteId' | 'Cluster'> {
   /** "" for success. */
   Error: string
   /** The query metadata of a conditional read, whose body then has none. */
@@ -72,6 +74,7 @@ const callHeader = struct<CallHeader & { Method?: string | undefined }>({
   Validator: sparse(text),
   Method: sparse(methodName),
   WriteId: sparse(writeId),
+  Cluster: sparse(text),
 })
 const responseHeader = struct<ResponseHeader>({
   Error: text,
@@ -90,11 +93,11 @@ export function* encodeCallInSlices(
   seq: number,
   method: string,
   body: (w: Writer) => void,
-  { Validator, WriteId }: CallExtensions = {},
+  { Validator, WriteId, Cluster }: CallExtensions = {},
 ): Slices<Uint8Array> {
   const bytes = yield* encodeInSlices((w) => {
     const [ServiceMethod, Method] = WriteId === undefined ? [method] : [IDENTIFIED_WRITE, method]
-    callHeader.write(w, { Seq: seq, ServiceMethod, Validator, Method, WriteId })
+    callHeader.write(w, { Seq: seq, ServiceMethod, Validator, Method, WriteId, Cluster })
     body(w)
   })
   if (bytes.length > CALL_BYTES_MAX) throw new MsgpackError('too-large', `more than ${CALL_BYTES_MAX} bytes`, 0)

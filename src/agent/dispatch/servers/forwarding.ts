@@ -13,8 +13,7 @@ import { TOKEN_KINDS } from '../../config/blocks/acl.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
 import { withGrpcMethods } from '../../network/rpc/grpc-calls.ts'
-import type { Pool } from '../../network/rpc/pool.ts'
-import { makePool } from '../../network/rpc/pool.ts'
+import { makePool, type Pool, SERVER_POOL } from '../../network/rpc/pool.ts'
 import type { RpcTunnel } from '../../network/rpc/protocols.ts'
 import { withSharedReads } from '../../network/rpc/shared-reads.ts'
 import { withSharedWatches } from '../../network/rpc/shared-watches.ts'
@@ -80,7 +79,7 @@ export function openForwarding(
   // With federation through gateways, only this datacenter's servers are dialed directly.
   const members = () => (gateways === undefined ? (pools.wan?.serf.members() ?? []) : [])
   const dialer = { ...peersHost({ host, tls, datacenter, bindAddr, members }), tunnel: gateways?.tunnel }
-  const pool = disposables.adopt(withGrpcMethods(makePool(dialer), dialer), stop)
+  const pool = disposables.adopt(withGrpcMethods(makePool(dialer, SERVER_POOL, pools.cluster), dialer), stop)
   const log = host.log.named('server').named('manager')
   const router = disposables.adopt(
     runRouter({ host, pools, area: 'wan', datacenter, holdMs: config.rpcHoldTimeout, pool, gateways, log }),

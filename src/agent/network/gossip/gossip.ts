@@ -195,7 +195,10 @@ export class GossipPool {
     this.rejoin()
   }
 
-  get serf(): Pick<Serf, 'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded'> {
+  get serf(): Pick<
+    Serf,
+    'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded' | 'clusterId'
+  > {
     return this.#serf
   }
 
@@ -289,6 +292,11 @@ export class GossipPool {
     if (previous.length === 0 || this.#held !== undefined) return
     const known = previous.map(({ name, address }) => ({ name, text: address, address: parseJoin(address, this.port) }))
     this.#driven.send({ kind: 'rejoin', previous: shuffle(known, this.#deps.host.random) })
+  }
+
+  /** See `ClusterBoundary.recheck`. */
+  recheck(name: string): void {
+    this.#driven.send({ kind: 'recheck', name })
   }
 
   /** Contacts the servers now. */

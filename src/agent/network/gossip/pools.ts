@@ -21,6 +21,7 @@ import { ConsulError } from '../../../model/errors.ts'
 import type { Member, Self } from '../../../serve/backend.ts'
 import type { JoinConfig, RuntimeConfig } from '../../config/runtime.ts'
 import { CONSUL_API_VERSION } from '../../config/version.ts'
+import type { OwnCluster } from '../rpc/call-stream.ts'
 import { withinCidrs } from './cidrs.ts'
 import { loadClientStart } from './client-start.ts'
 import { makeFlood } from './flood.ts'
@@ -28,6 +29,7 @@ import { type GossipPool, openPool } from './gossip.ts'
 import { type Joins, makeJoins } from './joins.ts'
 import { loadKeyring } from './keyring.ts'
 import { otherClusterReporter, type ReportOtherCluster } from './other-clusters.ts'
+import { ownCluster } from './own-cluster.ts'
 import { OwnName } from './own-name.ts'
 import type { GossipTunnel, PoolName } from './pool.ts'
 import { NEW_LEADER, type PoolSubscriptions, poolEvents } from './pool-events.ts'
@@ -47,6 +49,7 @@ export interface Pools extends PoolSubscriptions {
   readonly wan: Pick<GossipPool, 'serf' | KeyringAccess | 'ping' | 'receivePacket' | 'acceptStream'> | undefined
   readonly ownName: Pick<OwnName, 'contested'>
   reportOtherCluster: ReportOtherCluster
+  readonly cluster: OwnCluster
   stats(pool: PoolName): Record<string, string>
   coordinate(): Coordinate
   /** Broadcasts a user event in the LAN. */
@@ -194,6 +197,7 @@ export async function openPools(
     wan,
     ownName,
     reportOtherCluster,
+    cluster: ownCluster(lan, config),
     stats: (pool) => (pool === 'lan' ? lan : wan)?.serf.stats() ?? {},
     coordinate: () => lan.serf.coordinate(),
     fire: (name, payload) => lan.fire(name, payload, false),

@@ -2,6 +2,7 @@
 import type { Slices } from '../../../base/slices.ts'
 import type { Instant } from '../../../base/text/units.ts'
 import type { Host } from '../../../host/host.ts'
+import { SERVER_OF_OTHER_CLUSTER } from '../../../model/cluster/join-remedy.ts'
 import { ConsulError, errorFromText } from '../../../model/errors.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { WriteId } from '../../../model/write-id.ts'
@@ -47,11 +48,20 @@ export interface Call {
   reject(error: Error): void
 }
 
+/** Ties an agent's calls to its cluster, since another may have taken the address of one of its servers. */
+export interface OwnCluster {
+  /** See `qualifyId`. */
+  qualifiedId(): string
+  /** @param address the RPC address at which a server of another cluster has responded */
+  onOtherCluster(address: string): void
+}
+
 /** The connection of a stream. */
 export interface StreamOwner {
   readonly address: string
   readonly mux: Mux | undefined
   readonly idleMax: number
+  readonly cluster?: OwnCluster | undefined
   idle: CallStream[]
   usedAt: Instant
 }
@@ -63,6 +73,8 @@ export class CallStream implements DuplexHandler {
   readonly #duplex: Duplex | undefined
   readonly #reader = new ResponseReader()
   #current: Call | undefined
+  /** The cluster ID that the server has for this stream. */
+  #sentId = ''
 
   constructor(host: Pick<Host, 'now' | 'soon' | 'scheduler'>, server: StreamOwner) {
     this.#host = host
@@ -78,9 +90,11 @@ export class CallStream implements DuplexHandler {
   call(seq: number, args: unknown, call: Call): void {
     const codec = methodCodec(call.method)!
     const write = (w: Writer) => codec.args.write(w, args as never)
+    const id = this.#server.cluster?.qualifiedId() ?? ''
     const slices = encodeCallInSlices(seq, call.method, write, {
       Validator: call.condition?.validator,
       WriteId: call.writeId,
+      Cluster: id === this.#sentId ? undefined : id,
     })
     this.#current = call
     let first: IteratorResult<void, Uint8Array>
@@ -89,16 +103,18 @@ export class CallStream implements DuplexHandler {
     } catch (error) {
       return this.#failUnsent(call, error)
     }
-    if (first.done === true) return this.#send(call, first.value)
+    if (first.done === true) return this.#send(call, first.value, id)
     this.#host.scheduler.run(slices).then(
-      (bytes) => this.#send(call, bytes),
+      (bytes) => this.#send(call, bytes, id),
       (error) => this.#failUnsent(call, error),
     )
   }
 
   /** The call may have been aborted while it was encoded. */
-  #send(call: Call, bytes: Uint8Array): void {
-    if (this.#current === call) this.#duplex?.write(bytes)
+  #send(call: Call, bytes: Uint8Array, id: string): void {
+    if (this.#current !== call) return
+    this.#sentId = id
+    this.#duplex?.write(bytes)
   }
 
   #failUnsent(call: Call, error: unknown): void {
@@ -148,13 +164,21 @@ export class CallStream implements DuplexHandler {
     if (call === undefined) throw new MsgpackError('malformed', 'a response without a request', 0)
     this.#server.usedAt = this.#host.now()
     // Some errors make the server close the stream, so do not reuse it.
-    if (header.Error !== '') return this.abort(responseError(this.#server.address, call.method, header.Error), call)
+    if (header.Error !== '') return this.abort(this.#errorOf(call, header.Error), call)
     const slices = decodeReply(call, response)
     const first = slices.next()
     this.#current = undefined
     this.#release()
     if (first.done === true) call.resolve(first.value)
     else this.#host.scheduler.run(slices).then(call.resolve, (error: Error) => call.reject(undecodable(error)))
+  }
+
+  /** For the caller, the server of another cluster is as good as none. */
+  #errorOf({ method }: Call, text: string): Error {
+    const { address, cluster } = this.#server
+    if (text !== SERVER_OF_OTHER_CLUSTER) return responseError(address, method, text)
+    cluster?.onOtherCluster(address)
+    return new ConnectionLost(text, false)
   }
 
   #release(): void {

@@ -17,6 +17,7 @@ import type { Host } from '../../../host/host.ts'
 import type { LongClaim } from '../../../host/long-work.ts'
 import { refusal } from '../../../host/overloaded.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
+import { SERVER_OF_OTHER_CLUSTER } from '../../../model/cluster/join-remedy.ts'
 import type { ServerStats, WatchProbe } from '../../../model/cluster/status.ts'
 import { ConsulError, ERRORS, isShuttingDown } from '../../../model/errors.ts'
 import { isRepeatable, traitsOf } from '../../../model/method-traits.ts'
@@ -66,6 +67,8 @@ export interface PortCaller extends Caller {
   valueBytesMax?: number
   /** What is known of the subscription with this `WatchID`. */
   markOf?(id: number): StreamMark | undefined
+  /** Whether a caller with this qualified cluster ID is refused. */
+  isOtherCluster?(callerId: string): boolean
 }
 
 export interface CallsDeps {
@@ -107,6 +110,8 @@ export class CallServer implements DuplexHandler {
   /** Whether the call in progress may be aborted, since its client can repeat it. */
   #isRepeatable = false
   #isWatch = false
+  /** The caller's qualified cluster ID, if it has sent one. */
+  #callerId = ''
   /** The key of the call in progress in `ages`. */
   #agedSeq: number | undefined
   readonly #requests: StreamRequests | undefined
@@ -217,6 +222,10 @@ export class CallServer implements DuplexHandler {
     const { meters, methods, reportLimit, caller } = this.#deps
     const name = header.ServiceMethod
     meters.requests.add(1)
+    this.#callerId = header.Cluster ?? this.#callerId
+    // A ping tests only the connection and its certificates.
+    if (caller.isOtherCluster?.(this.#callerId) && name !== 'Status.Ping')
+      return this.#fail(header, SERVER_OF_OTHER_CLUSTER)
     const isServed = (method: string) => isBootstrapMethod(method) === (methods === 'bootstrap')
     const codec = isServed(name) ? methodCodec(name) : undefined
     if (codec === undefined) {

@@ -18,7 +18,14 @@ import type { QueryOptions } from '../../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
 import type { WatchAge } from '../../../model/watch-age.ts'
 import type { WriteId } from '../../../model/write-id.ts'
-import { type Call, CallStream, type Condition, ConnectionLost, type StreamOwner } from './call-stream.ts'
+import {
+  type Call,
+  CallStream,
+  type Condition,
+  ConnectionLost,
+  type OwnCluster,
+  type StreamOwner,
+} from './call-stream.ts'
 import { Mux } from './mux.ts'
 import { dialServer, type ServerDialer } from './protocols.ts'
 import { type MarkListener, WatchProbes } from './watch-probes.ts'
@@ -32,7 +39,7 @@ export interface PoolLimits {
 }
 
 /** Consul's values for servers and for client agents. */
-const SERVER_POOL: PoolLimits = { idleMs: 120_000, idleStreamsMax: 64 }
+export const SERVER_POOL: PoolLimits = { idleMs: 120_000, idleStreamsMax: 64 }
 export const CLIENT_POOL: PoolLimits = { idleMs: 127_000, idleStreamsMax: 32 }
 
 /** The call was ended so that it can be repeated on a better server. */
@@ -121,7 +128,11 @@ export function parseHostPort(address: string): Address {
   return { host: address.slice(0, colon).replace(/^\[(.*)\]$/, '$1'), port }
 }
 
-export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits = SERVER_POOL): Pool {
+export function makePool(
+  host: PoolHost,
+  { idleMs, idleStreamsMax }: PoolLimits = SERVER_POOL,
+  cluster?: OwnCluster,
+): Pool {
   const connections = new Map<string, Connection>()
   /** By address, while there are watches. */
   const probes = new Map<string, WatchProbes>()
@@ -134,6 +145,7 @@ export function makePool(host: PoolHost, { idleMs, idleStreamsMax }: PoolLimits 
 
   function add(address: string): Connection {
     const added: Connection = new Connection(host, address, paths.to(address, 'rpc'), idleStreamsMax, {
+      cluster,
       onSilence(stage) {
         for (const listener of suspectListeners) listener(address, stage)
       },
@@ -260,6 +272,7 @@ interface PendingCall extends Call {
 class Connection implements StreamOwner, Watched {
   readonly address: string
   readonly idleMax: number
+  readonly cluster: OwnCluster | undefined
   mux: Mux | undefined
   idle: CallStream[] = []
   usedAt: Instant
@@ -279,17 +292,18 @@ class Connection implements StreamOwner, Watched {
     address: string,
     path: PathTiming,
     idleMax: number,
-    events: { onSilence(stage: 'stalled' | 'suspect'): void; onClose(): void },
+    owner: { cluster: OwnCluster | undefined; onSilence(stage: 'stalled' | 'suspect'): void; onClose(): void },
   ) {
     this.address = address
     this.idleMax = idleMax
+    this.cluster = owner.cluster
     this.usedAt = host.now()
-    this.onStall = () => events.onSilence('stalled')
-    this.onSuspect = () => events.onSilence('suspect')
+    this.onStall = () => owner.onSilence('stalled')
+    this.onSuspect = () => owner.onSilence('suspect')
     this.#host = host
     this.#path = path
     this.#watchdog = new Watchdog(host, path, this)
-    this.#onClose = events.onClose
+    this.#onClose = owner.onClose
   }
 
   open(dialed: Conn): void {

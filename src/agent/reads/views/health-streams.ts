@@ -24,6 +24,7 @@ import { SUBSCRIBE_PATH, subscribeEvent, subscribeRequest } from '../../../wire/
 import { decode, encode } from '../../../wire/protobuf/protobuf.ts'
 import type { Router } from '../../dispatch/servers/router.ts'
 import type { ServerMonitor } from '../../dispatch/servers/server-monitor.ts'
+import type { OwnCluster } from '../../network/rpc/call-stream.ts'
 import type { Peers } from '../../network/rpc/peers.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
 import { View } from './stream-view.ts'
@@ -71,6 +72,7 @@ export interface HealthStreamsDeps {
   host: Pick<Host, 'now' | 'scheduler' | 'wake' | 'random' | 'wallSteps'>
   datacenter: string
   peers: Peers
+  cluster?: Pick<OwnCluster, 'qualifiedId'>
   pool: Pick<Pool, 'watchStream'>
   router: Pick<Router, 'of' | 'failed' | 'rejoin'> & {
     monitor: Pick<ServerMonitor, 'statusOf' | 'onSubscribe' | 'probe'>
@@ -146,7 +148,8 @@ export class HealthStreams {
     const Datacenter = args.Datacenter || this.#deps.datacenter
     const NamedSubject = { Key: ServiceName, Namespace: '', Partition: '', PeerName }
     const unused = { WildcardSubject: false, Key: '', PeerName: '' }
-    return frame(encode(subscribeRequest, { Topic, Token, Datacenter, Index, NamedSubject, WatchID, ...unused }))
+    const ours = { WatchID, Cluster: this.#deps.cluster?.qualifiedId() ?? '' }
+    return frame(encode(subscribeRequest, { Topic, Token, Datacenter, Index, NamedSubject, ...ours, ...unused }))
   }
 }
 

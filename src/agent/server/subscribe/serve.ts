@@ -22,6 +22,7 @@ import {
   SERVICE_HEALTH_CONNECT,
   type SubscribeRequest,
 } from '../../../model/catalog/subscribe.ts'
+import { SERVER_OF_OTHER_CLUSTER } from '../../../model/cluster/join-remedy.ts'
 import { ERRORS, GRPC_STOPPING } from '../../../model/errors.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import type { StreamMark } from '../../../model/watch-age.ts'
@@ -74,6 +75,7 @@ const STOPPING = new GrpcError(GRPC.unknown, 'subscription closed: this server i
 /** Only after this status does a Consul agent subscribe again without failing its watches. It also drops its view. */
 const RESTARTING = new GrpcError(GRPC.aborted, GRPC_STOPPING)
 const BEHIND = new GrpcError(GRPC.unavailable, 'this server has not caught up with the requested index')
+const OTHER_CLUSTER = new GrpcError(GRPC.unavailable, SERVER_OF_OTHER_CLUSTER)
 const STREAMING_OFF = new GrpcError(GRPC.unimplemented, 'streaming is disabled on this server: rpc.enable_streaming')
 const NO_LEADER = new GrpcError(GRPC.unknown, ERRORS['no-leader'].text)
 
@@ -93,6 +95,8 @@ export interface SubscribeDeps {
   router: Pick<Router, 'of' | 'failed' | 'monitor'>
   localTokens: Pick<LocalTokens, 'outgoingToken'>
   resolveToken: ResolveToken
+  /** Whether a subscriber with this qualified cluster ID is refused. */
+  isOtherCluster?(callerId: string): boolean
   /** Handles unary calls, subject to the request limits. */
   limited: Caller
   /** Loads the public methods that Consul's servers forward to this port. */
@@ -192,6 +196,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   async function open(call: FramedCall, request: SubscribeRequest, message: Uint8Array): Promise<Probed> {
     const { Datacenter: datacenter, Index: clientIndex, Token: token } = request
     call.activity?.identify(token)
+    if (deps.isOtherCluster?.(request.Cluster ?? '')) throw OTHER_CLUSTER
     if (datacenter !== '' && datacenter !== config.datacenter) {
       const Token = await deps.localTokens.outgoingToken(token).catch((error: unknown) => {
         throw new GrpcError(GRPC.unknown, messageOf(error))
