@@ -7,6 +7,7 @@ import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { addressText, type GossipAddress } from '../../core/gossip/nodes.ts'
 import type { SerfMember } from '../../core/gossip/serf.ts'
 import { contestedServers, type ServerIdentity, serverOf } from '../../core/leader/autopilot.ts'
 import {
@@ -91,6 +92,8 @@ class Founding {
   readonly #driven: Driven<FounderInput>
   #isStopped = false
   #callError = ''
+  /** The addresses behind each join address, at the last count. */
+  #counted: GossipAddress[][] = []
 
   constructor(agent: FoundingDeps, components: FoundingServer) {
     const { host, stopAgent } = agent
@@ -132,7 +135,7 @@ class Founding {
         const self = servers.find(({ name }) => name === config.nodeName)
         if (self === undefined) return this.stop()
         const others = servers.filter((each) => each !== self)
-        return this.#driven.sendNow({ kind: 'surveyed', self, others, error: this.#callError })
+        return this.#driven.sendNow({ kind: 'surveyed', self, others, error: this.#callError, excess: this.#excess() })
       }
       case 'notice':
         return this.#notice(effect.notice)
@@ -170,8 +173,21 @@ class Founding {
   async #count(): Promise<void> {
     const { config, pools } = this.#deps
     const entries = await pools.resolveJoins(searchAddresses({ config }), config.ports.serfLan)
+    this.#counted = entries
     const isComplete = entries.every((addresses) => addresses.length > 0)
     this.#driven.sendNow({ kind: 'counted', quorum: seedQuorum(this.#deps, entries), isComplete })
+  }
+
+  /** A rebuilt server lists client agents in order to collect them. */
+  #excess(): number {
+    if (this.#counted.length === 0) return 0
+    const clients = this.#deps.pools.lan.serf.members().filter(({ tags }) => tags.role === 'node')
+    const ofClients = new Set(clients.map(({ addr, port }) => joinHostPort(addr, port)))
+    const ofServers = this.#counted.flatMap((entry) => {
+      const rest = entry.filter((address) => !ofClients.has(addressText(address)))
+      return rest.length === 0 && entry.length > 0 ? [] : [rest]
+    })
+    return Math.max(0, seedQuorum(this.#deps, this.#counted) - seedQuorum(this.#deps, ofServers))
   }
 
   #liveServers(): LiveServer[] {

@@ -52,8 +52,11 @@ export type FounderInput =
   | { kind: 'contacted'; contact: Contact }
   /** `isComplete` is false if a join address did not resolve. */
   | { kind: 'counted'; quorum: number; isComplete: boolean }
-  /** `error` is that of a failed call, or "". */
-  | { kind: 'surveyed'; self: SurveyedServer; others: SurveyedServer[]; error: string }
+  /**
+   * `error` is that of a failed call, or "". `excess` is by how much the counted quorum is too high, because some join
+   * addresses have turned out to be those of client agents.
+   */
+  | { kind: 'surveyed'; self: SurveyedServer; others: SurveyedServer[]; error: string; excess?: number }
 
 export type Obstacle = Extract<FoundingDecision, { kind: 'wait' | 'conflict' }>
 export type FounderNotice = 'searching' | 'no-permit' | 'unresolved' | 'still-unresolved'
@@ -197,8 +200,8 @@ export class Founder implements Core<FounderInput, FounderEffect> {
     }
   }
 
-  #onSurvey(now: Instant, { self, others, error }: FounderInput & { kind: 'surveyed' }): void {
-    const quorum = this.#quorum
+  #onSurvey(now: Instant, { self, others, error, excess = 0 }: FounderInput & { kind: 'surveyed' }): void {
+    const quorum = this.#quorum - excess
     const isOverdue = this.#isOverdue(now)
     const decision = decideFounding({ self, others, expected: this.#settings.expected || 1, quorum, isOverdue })
     const isSearching = this.#state === 'searching' && !isOverdue
