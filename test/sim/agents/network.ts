@@ -76,7 +76,8 @@ export class IpNetwork {
       this.world.after(ms, () => this.udpPorts.get(keyOf(to))?.(copy, from))
   }
 
-  dial(from: string, to: Address, timeoutMs: Millis = 10_000): Promise<SimConn> {
+  dial(from: string, { host, port }: Address, timeoutMs: Millis = 10_000): Promise<SimConn> {
+    const to = { host: this.names.get(host)?.[0] ?? host, port }
     const { promise, resolve, reject } = Promise.withResolvers<SimConn>()
     const deadline = this.world.now + timeoutMs
     const local = { host: from, port: this.freePort() }

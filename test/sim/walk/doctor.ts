@@ -8,6 +8,7 @@ import type { Walk } from './walk.ts'
 /** How long a finding may outlast its cause: doctor reads the recent log, and the WAN settles after the LAN. */
 const LINGER_MS = 60_000
 const ROUND_MS = 15_000
+const STEPS_WITH_OTHER_CLUSTER = ['visit', 'misjoin', 'stray-server']
 
 /** By check: whether the plan has left the cluster so that the finding is true. */
 const IS_TRUE: Partial<Record<string, (walk: Walk, finding: Finding, at: Agent) => boolean>> = {
@@ -23,7 +24,7 @@ const IS_TRUE: Partial<Record<string, (walk: Walk, finding: Finding, at: Agent) 
   services: (walk, finding, at) =>
     namesNoHealthyService(walk, finding) || (at.api.includes('dead') && finding.Summary.includes('keeps api on')),
   'service-removed': namesNoHealthyService,
-  'other-cluster': ({ plan }) => plan.actions.some(([step]) => step === 'visit' || step === 'misjoin'),
+  'other-cluster': ({ plan }) => plan.actions.some(([step]) => STEPS_WITH_OTHER_CLUSTER.includes(step)),
   versions: ({ model }) => new Set(model.reachable('server').map(({ version }) => version)).size > 1,
 }
 

@@ -1,5 +1,6 @@
 /** Draws the plan of a seed. */
-import { seededRandom } from '../../../src/base/random.ts'
+import { type Random, seededRandom } from '../../../src/base/random.ts'
+import { CHOICES, type Configuration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { FEATURES, stepsOf } from './features/index.ts'
 import type { Action, Plan } from './plan.ts'
 import { Sketch } from './sketch.ts'
@@ -7,13 +8,22 @@ import { Sketch } from './sketch.ts'
 /** Without the pauses. */
 const STEPS_PER_PLAN = 14
 
+function drawConfiguration(random: Random): Configuration {
+  const pick = <T>(options: readonly T[]) => options[random.int(options.length)]!
+  // The lists of the tutorials are twice as likely as the others.
+  return { bootstrap: pick(CHOICES.bootstrap), join: pick([...CHOICES.join, 'servers', 's1']), by: pick(CHOICES.by) }
+}
+
 /** @param required features that the plan has in any case */
 export function drawPlan(seed: number, required: readonly string[] = []): Plan {
   const random = seededRandom(seed ^ 0x2545f491)
   const drawn = Object.keys(FEATURES).filter((name) => random.float() < FEATURES[name]!.chance)
   const excluded = required.flatMap((name) => FEATURES[name]?.excludes ?? [])
   const features = [...new Set([...required, ...drawn.filter((name) => !excluded.includes(name))])]
-  const shape = { seed, servers: random.float() < 0.3 ? 1 : 3, clients: [1, 2, 2, 2, 3, 4][random.int(6)]!, features }
+  const size = { servers: random.float() < 0.35 ? 1 : 3, clients: [1, 2, 2, 2, 3, 4][random.int(6)]! }
+  // `consul cluster` writes the configuration of enrolled agents.
+  const configuration = features.includes('enrolled') ? DEFAULT_CONFIGURATION : drawConfiguration(random)
+  const shape = { seed, ...size, ...configuration, features }
   const sketch = new Sketch(shape, random)
   const urn = Object.entries(stepsOf(shape)).flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry))
   const actions: Action[] = []

@@ -65,6 +65,10 @@ export interface Driver {
   suspend?(ms: Millis): Promise<void>
   /** Resolves once the agent listens. */
   start(launch: Launch): Promise<AgentProcess>
+  /** Replaces the addresses of host names, for all machines. */
+  setHosts(addresses: ReadonlyMap<string, string>): void
+  /** Copies a directory while no agent uses it. @returns the function that puts the copy in its place */
+  backUp(directory: string): Promise<() => void>
   /** Drops all packets between these addresses and the others. An empty list heals the network. */
   partition(addresses: readonly string[]): void
   /** Call before the first start. @returns a URL that all agents reach, also in a partition */

@@ -2,6 +2,7 @@
 import type { Millis } from '../../../src/base/text/units.ts'
 import { loggedExceptions } from '../../support/leaks.ts'
 import { BOUNDS_MS } from './bounds.ts'
+import { bootstrapSettingsOf, hostNameOf, joinListOf, listedBy } from './configuration.ts'
 import { type AgentProcess, CHECK_TARGETS, type Launch } from './driver.ts'
 import type { Agent } from './model.ts'
 import type { Walk } from './walk.ts'
@@ -31,6 +32,8 @@ export function launchAgent(walk: Walk, agent: Agent, overrides: object, snapsho
     if (loggedExceptions(line).length > 0) walk.onError(`${agent.id} logs ${line}`)
   }
   const { directory, version } = agent
+  if (walk.plan.by === 'name')
+    walk.driver.setHosts(new Map(walk.model.agents.map((each) => [hostNameOf(each), each.address])))
   return walk.driver.start({
     directory,
     snapshot,
@@ -42,22 +45,23 @@ export function launchAgent(walk: Walk, agent: Agent, overrides: object, snapsho
   })
 }
 
-interface StartOptions extends Pick<Launch, 'snapshot'> {
-  hasRetryJoin?: boolean
+export interface StartOptions extends Pick<Launch, 'snapshot'> {
+  /** Replaces the `retry_join` that the plan's configuration gives it. */
+  joinList?: readonly string[] | undefined
 }
 
 export async function startAgent(
   walk: Walk,
   agent: Agent,
-  { hasRetryJoin = true, snapshot }: StartOptions = {},
+  { joinList = joinListOf(walk, listedBy(walk, agent)), snapshot }: StartOptions = {},
 ): Promise<void> {
   const { deadlines } = walk
   // A real agent works before the walk learns that it has started.
   agent.isStarting = true
-  agent.hasRetryJoin = hasRetryJoin
+  agent.joinList = joinList
   deadlines.changed(BOUNDS_MS.start)
   deadlines.resume(agent, BOUNDS_MS.start)
-  const process = await launchAgent(walk, agent, hasRetryJoin ? {} : { retry_join: [] }, snapshot)
+  const process = await launchAgent(walk, agent, {}, snapshot)
   agent.isStarting = false
   agent.process = process
   void process.exited.then(() => agent.process === process && walk.fail('exit', `${agent.id} has exited by itself`))
@@ -106,18 +110,12 @@ export function emptyDirectory({ model }: Walk, agent: Agent): void {
 }
 
 function settingsOf(walk: Walk, agent: Agent): Launch['settings'] {
-  const { model, plan } = walk
-  const servers = model.agents.filter(
-    (each) => each.role === 'server' && (each.process !== undefined || each.isFounder),
-  )
-  // With `bootstrap_expect = 1`, a later server would form a cluster of its own.
-  const expectsOthers = agent.role === 'server' && (agent.isFounder || plan.servers > 1)
   const own = {
     node_name: agent.name,
     bind_addr: agent.address,
     server: agent.role !== 'client',
-    ...(expectsOthers && { bootstrap_expect: plan.servers }),
-    retry_join: servers.map(({ address }) => address),
+    ...bootstrapSettingsOf(walk, agent),
+    retry_join: agent.joinList,
     services: [definitionOf('web', 'healthy')],
   }
   const added: { proconsul?: object }[] = walk.settings.map((settingsFor) => settingsFor(agent))

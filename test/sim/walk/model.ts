@@ -24,7 +24,8 @@ export class Agent {
   peers: AgentProcess[] = []
   /** Has several entries after a crash, until the agent has shown which of them it stored. */
   api: Registration[] = ['none']
-  hasRetryJoin = true
+  /** The `retry_join` of its last start. */
+  joinList: readonly string[] = []
   isInMaintenance = false
   /** Who it was when it failed, and until when gossip may keep the name for that node. */
   readonly reservations: (Pick<Agent, 'name' | 'address' | 'directory'> & { until: Instant })[] = []
@@ -74,6 +75,16 @@ export interface Stored {
   keys: Map<string, string[]>
   /** The IDs of the drains of `web`, by node name. */
   drains: Map<string, string>
+  /** The addresses of the nodes without an agent, by name. Each has an instance of `api`. */
+  externals: Map<string, string>
+}
+
+export const nothingStored = (): Stored => ({ keys: new Map(), drains: new Map(), externals: new Map() })
+
+export interface Saved {
+  at: Instant
+  archive: Buffer
+  stored: Stored
 }
 
 export interface Instance {
@@ -87,8 +98,8 @@ export interface Instance {
 
 export class Model {
   readonly agents: Agent[]
-  stored: Stored = { keys: new Map(), drains: new Map() }
-  saved: { at: Instant; archive: Buffer; stored: Stored } | undefined
+  stored = nothingStored()
+  saved: Saved | undefined
   /** The sessions that must exist. */
   readonly sessions = new Map<Agent, { id: string; createdAt: Instant }>()
   /** The healthy instances that have no agent. */
@@ -99,6 +110,7 @@ export class Model {
   formerLeader: Agent | undefined
   readonly #network: string
   #addresses = 0
+  #externals = 0
   #serial = 0
 
   constructor(plan: Plan, network: string) {
@@ -109,6 +121,16 @@ export class Model {
 
   newAddress(): string {
     return `${this.#network}.${++this.#addresses}`
+  }
+
+  /** Nothing connects to it. */
+  newExternalAddress(): string {
+    return `203.0.113.${++this.#externals}`
+  }
+
+  move(agent: Agent, address: string): void {
+    this.vacated.push(agent.address)
+    agent.address = address
   }
 
   unique(prefix: string): string {
@@ -127,6 +149,8 @@ export class Model {
   /** The instances of the first datacenter that deserve traffic. */
   healthy(): Instance[] {
     const instances = [...this.agentless]
+    for (const [node, address] of this.stored.externals)
+      instances.push({ service: 'api', node, address, isCertain: true })
     for (const agent of this.agents) {
       const isRunning = agent.process !== undefined
       if (agent.role === 'remote' || !(isRunning || agent.isStarting) || agent.isInMaintenance) continue

@@ -1,8 +1,9 @@
-/** A plan and its text, such as `seed=7 servers=3 clients=2 acl: stop c2; wait 36; start c2 new-address`. */
+/** A plan and its text, such as `seed=7 servers=3 clients=2 join=s1 acl: stop c2; wait 36; start c2`. */
+import { CHOICES, type Configuration, DEFAULT_CONFIGURATION } from './configuration.ts'
 
 export type Action = readonly [step: string, ...args: string[]]
 
-export interface Plan {
+export interface Plan extends Configuration {
   /** Determines the simulated agents' random numbers and the network's timing. */
   seed: number
   servers: number
@@ -13,15 +14,20 @@ export interface Plan {
 
 const DEFAULTS = { seed: 1, servers: 3, clients: 2 }
 
+const ALL_CHOICES = Object.entries(CHOICES).flatMap(([key, options]) => options.map((option) => [key, option] as const))
+
 const wordsOf = (text: string) => text.match(/\S+/g) ?? []
 
 export function parsePlan(text: string): Plan {
   const colon = text.indexOf(':')
   const numbers = { ...DEFAULTS }
+  const configuration = { ...DEFAULT_CONFIGURATION }
   const features: string[] = []
   for (const word of wordsOf(text.slice(0, Math.max(colon, 0)))) {
     const [, name, value] = /^(seed|servers|clients)=(\d+)$/.exec(word) ?? []
-    if (name === undefined) features.push(word)
+    const choice = ALL_CHOICES.find(([key, option]) => word === `${key}=${option}`)
+    if (choice !== undefined) Object.assign(configuration, Object.fromEntries([choice]))
+    else if (name === undefined) features.push(word)
     else numbers[name as keyof typeof numbers] = Number(value)
   }
   const lines = text
@@ -29,11 +35,14 @@ export function parsePlan(text: string): Plan {
     .split(';')
     .map(wordsOf)
   const actions = lines.flatMap(([step, ...args]): Action[] => (step === undefined ? [] : [[step, ...args]]))
-  return { ...numbers, features, actions }
+  return { ...numbers, ...configuration, features, actions }
 }
 
-export function formatPlan({ seed, servers, clients, features, actions }: Plan): string {
-  const head = [`seed=${seed}`, `servers=${servers}`, `clients=${clients}`, ...features]
+export function formatPlan({ seed, servers, clients, features, actions, ...configuration }: Plan): string {
+  const choices = Object.entries(configuration)
+    .filter(([key, option]) => option !== DEFAULT_CONFIGURATION[key as keyof Configuration])
+    .map((choice) => choice.join('='))
+  const head = [`seed=${seed}`, `servers=${servers}`, `clients=${clients}`, ...choices, ...features]
   return `${head.join(' ')}: ${actions.map((action) => action.join(' ')).join('; ')}`
 }
 

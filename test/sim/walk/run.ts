@@ -50,6 +50,8 @@ async function formCluster(walk: Walk): Promise<void> {
     for (const [name, judge] of Object.entries(judges)) walk.judges.set(name, judge)
   const founders = model.agents.filter(({ id }) => agentsOf(plan).initial.includes(id))
   for (const agent of founders) agent.isFounder = true
+  // A server's `retry_join` ends with its first success, so the agents that only it lists must already run.
+  if (plan.join === 'inbound') founders.sort((a, b) => Number(b.role === 'client') - Number(a.role === 'client'))
   for (const agent of founders) await startAgent(walk, agent)
   deadlines.allow(BOUNDS_MS.rejoin)
   await settle(walk)

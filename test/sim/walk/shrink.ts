@@ -1,5 +1,6 @@
-/** Shrinks a failing plan by dropping steps and features, as long as the same judge objects. */
+/** Shrinks a failing plan by dropping steps, features and choices, as long as the same judge objects. */
 import { shrink } from '../../support/shrink.ts'
+import { DEFAULT_CONFIGURATION } from './configuration.ts'
 import type { Plan } from './plan.ts'
 import type { Finding } from './walk.ts'
 
@@ -22,5 +23,7 @@ export async function shrinkPlan(
   }
   await shrink(best.plan.actions, (actions) => failsWith({ actions }))
   await shrink(best.plan.features, (features) => failsWith({ features }))
+  for (const [key, option] of Object.entries(DEFAULT_CONFIGURATION))
+    if (best.plan[key as keyof Plan] !== option) await failsWith({ [key]: option })
   return best
 }

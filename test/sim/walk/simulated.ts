@@ -2,11 +2,12 @@
 import type { OptAnswer } from 'dns-packet'
 import type { LogRecord } from '../../../src/base/logging/log.ts'
 import { textLine } from '../../../src/base/logging/log-lines.ts'
+import { seededRandom } from '../../../src/base/random.ts'
 import type { Instant, Millis } from '../../../src/base/text/units.ts'
 import type { Host } from '../../../src/host/host.ts'
 import { World } from '../../../src/sim/world.ts'
 import { ROOT } from '../agents/datacenter.ts'
-import type { DataDirectory } from '../agents/disk.ts'
+import { DataDirectory } from '../agents/disk.ts'
 import { bodyOf, Machine } from '../agents/machine.ts'
 import { IpNetwork } from '../agents/network.ts'
 import { SimProcess } from '../agents/process.ts'
@@ -89,6 +90,16 @@ class SimulatedDriver implements Driver {
     this.running.add(machine)
     machine.process.onExit.add(() => this.running.delete(machine))
     return agent
+  }
+
+  setHosts(addresses: ReadonlyMap<string, string>): void {
+    for (const [name, address] of addresses) this.#links.names.set(name, [address])
+  }
+
+  async backUp(directory: string): Promise<() => void> {
+    const copy = new DataDirectory(this.world, seededRandom(this.#nextSeed++))
+    await copy.copyFrom(this.#disks.get(directory)!)
+    return () => void this.#disks.set(directory, copy)
   }
 
   serveWebhook(webhook: Webhook): string {

@@ -25,6 +25,19 @@ export class Sketch {
     return [...this.running].filter((id) => id !== 'w1')
   }
 
+  get servers(): string[] {
+    return this.local.filter((id) => id.startsWith('s'))
+  }
+
+  get clients(): string[] {
+    return this.local.filter((id) => id.startsWith('c'))
+  }
+
+  stop(id: string): void {
+    this.running.delete(id)
+    this.stopped.add(id)
+  }
+
   chance(probability: number): boolean {
     return this.#random.float() < probability
   }

@@ -38,6 +38,12 @@ export class Walk {
   readonly settings: ((agent: Agent) => object)[] = []
   /** By name. Each returns its complaint, if the cluster differs from the model. */
   readonly judges = new Map<string, Judge>()
+  /** What the plan's features must forget at the moment at which the servers lose all data. */
+  readonly onWipe: (() => void)[] = []
+  /** What the plan's features must do again when the servers have lost all data. */
+  readonly afterWipe: (() => Promise<unknown>)[] = []
+  /** One for each application with a blocking query. */
+  readonly watches: { restart(): void }[] = []
   enrollmentOf: ((agent: Agent) => Enrollment) | undefined
   isOver = false
   readonly #end = Promise.withResolvers<Finding | undefined>()
@@ -76,6 +82,11 @@ export class Walk {
   readonly onError = (error: unknown): void => {
     if (error instanceof Unanswered) this.fail('request', error.message)
     else this.fail('exception', String(error instanceof Error ? error.stack : error).replace(/\s+/g, ' '))
+  }
+
+  /** After the servers' indexes have gone back, a blocking query waits for its timeout, as with Consul. */
+  restartWatches(): void {
+    for (const watch of this.watches) watch.restart()
   }
 
   /** Repeats a task beside the steps, with a pause after each run. */

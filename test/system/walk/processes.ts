@@ -1,7 +1,7 @@
 /** Runs a plan on real processes, in real time. Call `isolateThisProcess` first. */
 import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -18,6 +18,7 @@ import { unpackPreviousRelease } from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { RealAgent } from './agent.ts'
+import { Hosts } from './hosts.ts'
 import { Network } from './network.ts'
 
 const COMMAND_TIMEOUT_MS: Millis = 60_000
@@ -45,6 +46,7 @@ class ProcessDriver implements Driver {
   readonly #ofConsul = new Set<string>()
   readonly #receiver = createServer()
   #previousRelease: string | undefined
+  #hosts: Hosts | undefined
   #isClosed = false
 
   constructor() {
@@ -93,6 +95,21 @@ class ProcessDriver implements Driver {
     return new RealAgent(process, { address, dataDir, network: this.#links, driver: this })
   }
 
+  setHosts(addresses: ReadonlyMap<string, string>): void {
+    if (this.#isClosed) return
+    this.#hosts ??= new Hosts(join(this.#root, 'hosts'))
+    this.#hosts.set(addresses)
+  }
+
+  async backUp(directory: string): Promise<() => void> {
+    const dataDir = join(this.#root, 'data', directory)
+    cpSync(dataDir, `${dataDir}.copy`, { recursive: true })
+    return () => {
+      rmSync(dataDir, { recursive: true })
+      renameSync(`${dataDir}.copy`, dataDir)
+    }
+  }
+
   partition(addresses: readonly string[]): void {
     if (!this.#isClosed) this.#links.partition(addresses)
   }
@@ -112,6 +129,7 @@ class ProcessDriver implements Driver {
     await Promise.all(this.#processes.map((process) => process.kill()))
     this.#receiver.close().closeAllConnections()
     this.#links.remove()
+    this.#hosts?.remove()
     rmSync(this.#root, { recursive: true, force: true })
   }
 

@@ -48,7 +48,8 @@ export const ENROLLED: Feature = {
       }
   },
   async obstacle(walk, [step, id, ...options]) {
-    if (step === 'replace-servers') return 'enrolled servers are recovered from a backup of their files'
+    if (['replace-servers', 'rebuild-servers', 'stray-server'].includes(step))
+      return 'enrolled servers are recovered from a backup of their files'
     if (options.includes('new-name') && !options.includes('empty')) return 'a new name enrolls with an empty directory'
     if (id === 'w1' && options.includes('empty')) return 'an enrolled server starts its datacenter only once'
     const isStart = step === 'start' || step === 'upgrade' || step === 'downgrade'

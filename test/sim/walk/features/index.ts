@@ -2,6 +2,7 @@
 import type { Plan } from '../plan.ts'
 import { STEPS } from '../steps/index.ts'
 import type { Steps } from '../steps/step.ts'
+import { DNS_CACHE } from './dns-cache.ts'
 import { DRAINS } from './drains.ts'
 import { ENROLLED } from './enrolled.ts'
 import type { Feature } from './feature.ts'
@@ -19,6 +20,7 @@ export const FEATURES: Record<string, Feature> = {
   drains: DRAINS,
   leases: LEASES,
   'kv-history': KV_HISTORY,
+  'dns-cache': DNS_CACHE,
   encryption: ENCRYPTION,
   enrolled: ENROLLED,
   previous: startingOn('previous', /[24]$/),

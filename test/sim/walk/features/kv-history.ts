@@ -3,7 +3,11 @@ import type { Feature } from './feature.ts'
 
 export const KV_HISTORY: Feature = {
   chance: 0.3,
-  begin: (walk) => walk.insist(walk.server, 'PUT /v1/kv-retention/walk/?versions=100&age=720h'),
+  begin(walk) {
+    const retain = () => walk.insist(walk.server, 'PUT /v1/kv-retention/walk/?versions=100&age=720h')
+    walk.afterWipe.push(retain)
+    return retain()
+  },
   judges: {
     async 'kv-history'(walk) {
       for (const agent of walk.model.reachable('server'))

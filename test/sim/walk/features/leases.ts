@@ -19,9 +19,13 @@ export const LEASES: Feature = {
     settings.push(({ role }) => (role === 'client' ? {} : { proconsul: { agentless: { leases: true } } })),
   async begin(walk) {
     const { agentless } = walk.model
-    agentless.add(TASK)
-    walk.deadlines.changed(BOUNDS_MS.write)
-    await walk.insist(walk.server, 'PUT /v1/catalog/register', REGISTRATION)
+    const register = () => {
+      agentless.add(TASK)
+      walk.deadlines.changed(BOUNDS_MS.write)
+      return walk.insist(walk.server, 'PUT /v1/catalog/register', REGISTRATION)
+    }
+    walk.afterWipe.push(register)
+    await register()
     const renew = () => walk.send(walk.server, `PUT /v1/catalog/renew/lease?node=${TASK.node}`, '', READ_TIMEOUT_MS)
     walk.repeat(TTL_MS / 3 - READ_TIMEOUT_MS, async () => agentless.has(TASK) && renew())
   },

@@ -4,6 +4,7 @@
  * `misjoin AGENT [inbound]`, a `consul join` between the two. Neither cluster may get the other's keys or servers.
  */
 import { BOUNDS_MS } from '../bounds.ts'
+import { joinListOf, listedBy, listsMember } from '../configuration.ts'
 import { difference } from '../judges/difference.ts'
 import { aliveAt } from '../judges/membership.ts'
 import { type Ending, endAgent, launchAgent, startAgent } from '../lifecycle.ts'
@@ -15,7 +16,7 @@ import type { Feature } from './feature.ts'
 
 const KEY = 'walk/neighbour'
 const ELECTIONS = 4
-const OWN_SETTINGS = { bootstrap_expect: 1, retry_join: [], retry_join_wan: [] }
+const OWN_SETTINGS = { bootstrap: undefined, bootstrap_expect: 1, retry_join: [], retry_join_wan: [] }
 
 const neighbours = new WeakMap<Walk, { server: Agent; visitors: Set<string> }>()
 
@@ -36,7 +37,7 @@ export const NEIGHBOUR: Feature = {
     visit: {
       weight: 8,
       draw(sketch) {
-        const clients = sketch.local.filter((id) => id.startsWith('c'))
+        const { clients } = sketch
         if (sketch.isPartitioned || clients.length === 0) return undefined
         return [sketch.pick(clients), sketch.pick(['kill', 'kill', 'stop']), sketch.pause()]
       },
@@ -85,7 +86,8 @@ async function visit(walk: Walk, [id, ending, seconds]: string[]): Promise<strin
   const complaint = difference(`the keys at the moved ${id}`, await keysAt(walk, visitor), [KEY])
   if (complaint !== undefined) walk.fail('neighbour', complaint)
   await kill(visitor)
-  await startAgent(walk, agent)
+  const guides = listsMember(walk, agent) ? listedBy(walk, agent) : walk.model.reachable('server')
+  await startAgent(walk, agent, { joinList: joinListOf(walk, guides) })
   // Until a join address has responded, the agent rightly belongs to the cluster that it remembers.
   await waitUntil(walk, walk.now + BOUNDS_MS.write)
   return undefined

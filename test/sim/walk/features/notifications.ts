@@ -47,6 +47,11 @@ class Receiver {
     return 200
   }
 
+  /** Servers without data know nothing of what their predecessors have sent. */
+  forget(): void {
+    this.#critical.clear()
+  }
+
   /** A complaint has a deadline of its own, so that `stable_for` gives the other judges no extra time. */
   async review(): Promise<void> {
     const walk = this.#walk
@@ -85,6 +90,7 @@ export const NOTIFICATIONS: Feature = {
   prepare(walk) {
     const receiver = new Receiver(walk)
     receivers.set(walk, receiver)
+    walk.onWipe.push(() => receiver.forget())
     const url = walk.driver.serveWebhook((id, body) => receiver.respond(id, body))
     const ops = { url, filter: 'Status == "critical"', stable_for: `${STABLE_MS}ms` }
     // The neighbour's server would report its own view of the same nodes.

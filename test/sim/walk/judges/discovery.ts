@@ -1,11 +1,12 @@
 /**
- * Applications look up and watch every service at every client agent, and read the leader's catalog. A healthy instance
- * never leaves their answers, and no other is in them, except while a change of that very instance is under way.
+ * Applications look up, watch and read with `?cached` every service at every client agent, and read the leader's
+ * catalog. A healthy instance never leaves their answers, and no other is in them, except while a change of that very
+ * instance is under way.
  */
 import type { Instant, Millis } from '../../../../src/base/text/units.ts'
 import { BOUNDS_MS } from '../bounds.ts'
 import { keyOf } from '../deadlines.ts'
-import type { AgentProcess } from '../driver.ts'
+import { type AgentProcess, NO_REPLY, type Reply } from '../driver.ts'
 import { type Agent, SERVICES } from '../model.ts'
 import { ignoreUnanswered } from '../operator.ts'
 import { READ_TIMEOUT_MS, type Walk } from '../walk.ts'
@@ -24,6 +25,7 @@ export function monitorDiscovery(walk: Walk): void {
     for (const agent of walk.model.agents.filter(({ role }) => role === 'client')) {
       lookUp(walk, service, agent)
       watch(walk, service, agent)
+      readCached(walk, service, agent)
     }
   }
 }
@@ -36,6 +38,17 @@ function readCatalog(walk: Walk, service: string): void {
       .list<HealthEntry>(server, `/v1/health/service/${service}?passing`)
       .catch(ignoreUnanswered)
     if (entries !== undefined) answers.judge(server!, addressesOf(entries), now)
+  })
+}
+
+function readCached(walk: Walk, service: string, agent: Agent): void {
+  const answers = new Answers(walk, service, '?cached')
+  walk.repeat(2 * POLL_MS, async () => {
+    const { process } = agent
+    const askedAt = walk.now
+    const path = `/v1/health/service/${service}?passing&cached`
+    const entries = await walk.list<HealthEntry>(agent, path).catch(ignoreUnanswered)
+    if (entries !== undefined && agent.process === process) answers.judge(agent, addressesOf(entries), askedAt)
   })
 }
 
@@ -70,10 +83,20 @@ function watch(walk: Walk, service: string, agent: Agent): void {
   const current = () => (last?.process === agent.process ? last : undefined)
   const judge = async () => current() && answers.judge(agent, last!.addresses, walk.now)
   walk.repeat(POLL_MS, judge)
+  let abandon = () => {}
+  walk.watches.push({
+    restart() {
+      last = undefined
+      abandon()
+    },
+  })
   walk.repeat(10, async () => {
     const { process } = agent
     const request = `GET /v1/health/service/${service}?passing&index=${current()?.index ?? 0}`
-    const { status, body, index } = await walk.send(agent, request, '', WATCH_TIMEOUT_MS)
+    const { status, body, index } = await new Promise<Reply>((resolve, reject) => {
+      abandon = () => resolve(NO_REPLY)
+      walk.send(agent, request, '', WATCH_TIMEOUT_MS).then(resolve, reject)
+    })
     if (status !== 200 || agent.process !== process) return walk.driver.sleep(1000)
     last = { process, index, addresses: addressesOf(JSON.parse(String(body))) }
     return judge()

@@ -3,6 +3,7 @@
  * `start AGENT [new-address | used-address] [new-name] [empty] [no-join]`.
  */
 import { BOUNDS_MS } from '../bounds.ts'
+import { listsMember } from '../configuration.ts'
 import { type Ending, emptyDirectory, endAgent, startAgent } from '../lifecycle.ts'
 import type { Agent, Model } from '../model.ts'
 import { findAgent, keepsQuorum } from '../operator.ts'
@@ -30,17 +31,20 @@ export const AGENT_STEPS: Steps = {
       const { model } = walk
       const agent = await findAgent(walk, id)
       if (agent === undefined || agent.process !== undefined) return 'it is not stopped'
+      const isUnguided =
+        agent.role !== 'remote' && (!listsMember(walk, agent) || (agent.isCutOff && walk.plan.join === 's1'))
+      if (model.isPartitioned && isUnguided) return 'its retry_join may not lead it out of the partition'
       // A partition is one of addresses, and an agent that starts in one needs `retry_join`.
       const has = (option: string) => options.includes(option) && !model.isPartitioned
-      if (has('used-address')) move(model, agent, takeUsedAddress(model, agent))
-      else if (has('new-address')) move(model, agent, model.newAddress())
+      if (has('used-address')) model.move(agent, takeUsedAddress(model, agent))
+      else if (has('new-address')) model.move(agent, model.newAddress())
       if (options.includes('new-name')) agent.name = model.unique(agent.id)
       if (options.includes('empty')) emptyDirectory(walk, agent)
       const hasRetryJoin = !has('no-join') || agent.role === 'remote'
       const knowsPeer = model.agents.some(({ process }) => process !== undefined && agent.peers.includes(process))
       const { address } = walk.server!
-      await startAgent(walk, agent, { hasRetryJoin })
-      if (!hasRetryJoin && !knowsPeer) await walk.insist(agent, `PUT /v1/agent/join/${address}`)
+      await startAgent(walk, agent, { joinList: hasRetryJoin ? undefined : [] })
+      if ((!hasRetryJoin || isUnguided) && !knowsPeer) await walk.insist(agent, `PUT /v1/agent/join/${address}`)
       return undefined
     },
   },
@@ -84,14 +88,9 @@ function drawVictim(sketch: Sketch): string[] | undefined {
   return [id]
 }
 
-function move(model: Model, agent: Agent, address: string): void {
-  model.vacated.push(agent.address)
-  agent.address = address
-}
-
 /** Prefers the address of an agent that is stopped, which gets a new one. */
 function takeUsedAddress(model: Model, taker: Agent): string {
   const departed = model.agents.find((each) => each !== taker && each.process === undefined && each.readyAt > 0)
-  if (departed !== undefined) move(model, departed, model.newAddress())
+  if (departed !== undefined) model.move(departed, model.newAddress())
   return model.vacated.pop() ?? model.newAddress()
 }

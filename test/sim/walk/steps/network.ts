@@ -8,7 +8,7 @@ export const NETWORK_STEPS: Steps = {
     weight: 6,
     draw(sketch) {
       if (sketch.isPartitioned) return undefined
-      const clients = sketch.local.filter((id) => id.startsWith('c'))
+      const { clients } = sketch
       const some = [...clients.filter(() => sketch.chance(0.3)), sketch.pick(sketch.running)]
       sketch.isPartitioned = true
       return clients.length > 0 && sketch.chance(0.4) ? clients : [...new Set(some)]

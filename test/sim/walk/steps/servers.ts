@@ -1,14 +1,14 @@
 /**
  * Steps on all servers: `restart-servers ENDING SECONDS`, `save`, `restore`, and `replace-servers SECONDS [new-name]`,
  * which loses them all and restores a fresh snapshot into new ones at their addresses.
- * `recover-servers SECONDS first|last|all [new-name]` instead prepares the data directories of those of the new ones.
+ * `recover-servers SECONDS first|last|all [new-name] [twice]` instead prepares the data directories of those of the new
+ * ones. With `twice`, these are lost too after a write, and the same backup is used again.
  */
 import { BOUNDS_MS } from '../bounds.ts'
-import { type Ending, emptyDirectory, endAgent, startAgent } from '../lifecycle.ts'
-import type { Agent } from '../model.ts'
-import { ignoreUnanswered } from '../operator.ts'
+import type { Ending } from '../lifecycle.ts'
 import { settle } from '../settling.ts'
 import type { Walk } from '../walk.ts'
+import { addExternal, cycleServers, joinUnlisted, loseDisks, obstacleToFounding, revertTo, save } from './outage.ts'
 import type { Steps } from './step.ts'
 
 export const SERVER_STEPS: Steps = {
@@ -18,22 +18,26 @@ export const SERVER_STEPS: Steps = {
     async take(walk, [ending, seconds]) {
       if (walk.model.isPartitioned) return 'the network is partitioned'
       await settle(walk)
-      return cycleServers(walk, ending as Ending, Number(seconds))
+      return cycleServers(walk, { ending: ending as Ending, seconds: Number(seconds) })
     },
   },
   'replace-servers': {
     weight: 2,
     draw: (sketch) => (sketch.isPartitioned ? undefined : [sketch.pause(), ...sketch.some({ 'new-name': 0.5 })]),
     async take(walk, [seconds, newName]) {
-      const { model, plan, deadlines } = walk
-      if (model.isPartitioned) return 'the network is partitioned'
-      if (model.reachable('server').length !== plan.servers) return 'the number of servers is not bootstrap_expect'
+      const obstacle = obstacleToFounding(walk)
+      if (obstacle !== undefined) return obstacle
       await settle(walk)
       await save(walk)
-      await cycleServers(walk, 'power-off', Number(seconds), (servers) => {
-        deadlines.restoredAt = Number.POSITIVE_INFINITY
-        loseDisks(walk, servers, newName !== undefined)
+      await cycleServers(walk, {
+        ending: 'power-off',
+        seconds: Number(seconds),
+        change(servers) {
+          walk.deadlines.restoredAt = Number.POSITIVE_INFINITY
+          loseDisks(walk, servers, newName !== undefined)
+        },
       })
+      joinUnlisted(walk)
       return restore(walk)
     },
   },
@@ -42,7 +46,7 @@ export const SERVER_STEPS: Steps = {
     draw: (sketch) =>
       sketch.isPartitioned
         ? undefined
-        : [sketch.pause(), sketch.pick(['first', 'last', 'all']), ...sketch.some({ 'new-name': 0.5 })],
+        : [sketch.pause(), sketch.pick(['first', 'last', 'all']), ...sketch.some({ 'new-name': 0.5, twice: 0.3 })],
     take: recover,
   },
   save: { weight: 3, draw: () => [], take: save },
@@ -50,84 +54,49 @@ export const SERVER_STEPS: Steps = {
 }
 
 /** Unlike a restore, it excuses no answer. */
-async function recover(walk: Walk, [seconds, which, newName]: string[]): Promise<string | undefined> {
+async function recover(walk: Walk, [seconds, which, ...options]: string[]): Promise<string | undefined> {
   const { model, plan, deadlines } = walk
   const servers = model.reachable('server')
-  if (model.isPartitioned) return 'the network is partitioned'
-  if (servers.length !== plan.servers) return 'the number of servers is not bootstrap_expect'
-  const prepared = which === 'all' ? servers : [servers.at(which === 'first' ? 0 : -1)!]
+  const obstacle = obstacleToFounding(walk)
+  if (obstacle !== undefined) return obstacle
+  const chosen = which === 'all' ? servers : [servers.at(which === 'first' ? 0 : -1)!]
+  // A server with `bootstrap` founds the cluster alone, from what it has itself.
+  const prepared = plan.bootstrap === 's1' ? [servers[0]!, ...chosen] : chosen
   if (prepared.some(({ version }) => version !== 'current')) return 'older versions cannot be prepared'
   await settle(walk)
-  await save(walk)
-  const snapshotOf = (agent: Agent) => (prepared.includes(agent) ? model.saved!.archive : undefined)
+  const saved = await save(walk)
+  const recoverOnce = async (loseWrites?: () => void) => {
+    await cycleServers(walk, {
+      ending: 'power-off',
+      seconds: Number(seconds),
+      change() {
+        loseDisks(walk, servers, options.includes('new-name'))
+        loseWrites?.()
+      },
+      startOf: (server) => ({ snapshot: prepared.includes(server) ? saved.archive : undefined }),
+    })
+    joinUnlisted(walk)
+    // The snapshot has the nodes of the lost servers.
+    deadlines.allow(BOUNDS_MS.restore)
+    await settle(walk)
+  }
   deadlines.isRecovering = true
-  await cycleServers(
-    walk,
-    'power-off',
-    Number(seconds),
-    () => loseDisks(walk, servers, newName !== undefined),
-    snapshotOf,
-  )
-  // The snapshot has the nodes of the lost servers.
-  deadlines.allow(BOUNDS_MS.restore)
-  await settle(walk)
+  await recoverOnce()
+  if (options.includes('twice')) {
+    await addExternal(walk)
+    await recoverOnce(() => revertTo(walk, saved, BOUNDS_MS.rejoin))
+  }
   deadlines.isRecovering = false
   return undefined
-}
-
-function loseDisks(walk: Walk, servers: Agent[], hasNewNames: boolean): void {
-  // A server that is stopped belongs to the old cluster too.
-  for (const agent of walk.model.agents) if (agent.role === 'server') emptyDirectory(walk, agent)
-  for (const agent of servers) {
-    agent.isFounder = true
-    if (hasNewNames) agent.name = walk.model.unique(agent.id)
-  }
-}
-
-async function cycleServers(
-  walk: Walk,
-  ending: Ending,
-  seconds: number,
-  change?: (servers: Agent[]) => void,
-  snapshotOf?: (agent: Agent) => Uint8Array | undefined,
-): Promise<void> {
-  const { model, deadlines, driver } = walk
-  const servers = model.reachable('server')
-  const since = walk.now
-  deadlines.outage(1000 * seconds + BOUNDS_MS.election)
-  await Promise.all(servers.map((agent) => endAgent(walk, agent, ending)))
-  await driver.sleep(1000 * seconds)
-  change?.(servers)
-  for (const agent of servers) {
-    deadlines.outage(BOUNDS_MS.election)
-    await startAgent(walk, agent, { snapshot: snapshotOf?.(agent) })
-  }
-  deadlines.reopen(since, BOUNDS_MS.rejoin)
-  for (const agent of model.reachable('client')) {
-    agent.readyAt = deadlines.allow(BOUNDS_MS.start)
-    agent.peers = []
-    // The manual promises that an agent finds new servers only through `retry_join`.
-    if (change !== undefined && !agent.hasRetryJoin)
-      walk.insist(agent, `PUT /v1/agent/join/${servers[0]!.address}`).catch(ignoreUnanswered)
-  }
-}
-
-async function save(walk: Walk): Promise<void> {
-  const at = walk.now
-  const archive = await walk.insist(walk.server, 'GET /v1/snapshot')
-  walk.model.saved = { at, archive, stored: structuredClone(walk.model.stored) }
 }
 
 async function restore(walk: Walk): Promise<string | undefined> {
   const { model, deadlines } = walk
   if (model.saved === undefined) return 'nothing is saved'
-  const { at, archive, stored } = model.saved
-  for (const [agent, { createdAt }] of model.sessions) if (createdAt > at) model.sessions.delete(agent)
+  const { archive } = model.saved
   // A restore is refused while autopilot changes the configuration, and is then repeated.
   deadlines.outage(0)
-  model.stored = structuredClone(stored)
-  deadlines.changed(BOUNDS_MS.restore)
-  deadlines.reopen(at, BOUNDS_MS.restore)
+  revertTo(walk, model.saved, BOUNDS_MS.restore)
   await walk.insist(walk.server, 'PUT /v1/snapshot', archive)
   deadlines.restoredAt = Math.min(deadlines.restoredAt, walk.now + BOUNDS_MS.write)
   // The manual asks not to stop servers until all have the snapshot.

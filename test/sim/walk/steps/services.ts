@@ -34,8 +34,7 @@ export const SERVICE_STEPS: Steps = {
     draw(sketch) {
       const id = sketch.pick(sketch.local)
       if (!id.startsWith('c')) return undefined
-      sketch.running.delete(id)
-      sketch.stopped.add(id)
+      sketch.stop(id)
       return [id, sketch.pick([...VARIANTS, 'dead']), sketch.pick(['1', '1', '2', '3'])]
     },
     async take(walk, [id, word, writes]) {
