@@ -41,4 +41,18 @@ export const REGRESSIONS = {
   'an agent returns that crashed before it could report a failure':
     'servers=1: register c2 healthy; wait 15; register c2 dead; kill c2; wait 30; start c2',
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
+  'a restarted client agent stays with its servers when s1 has formed a cluster of its own':
+    'clients=1 bootstrap=s1 join=s1: put c1 a; stray-server 35 stop 1',
+  'a client agent waits for its servers when an empty s1 boots first':
+    'clients=1 bootstrap=s1 join=s1 by=name: stray-server 35 power-cut 20',
+  'a rebuilt server collects its client agents by retry_join':
+    'servers=1: rebuild-servers power-off 40 empty retry-join',
+  'a rebuilt server collects a client agent with the first consul join':
+    'servers=1 clients=1: rebuild-servers power-off 0 empty join',
+  'an agent that dies just after it has followed a rebuilt server leaves DNS':
+    'servers=1 by=name: rebuild-servers power-off 40 empty retry-join c1',
+  'caches follow a server that is wiped and starts at once':
+    'seed=2 servers=1 dns-cache: rebuild-servers stop 0 empty in-place',
+  "caches follow a rollback of the server's disk": 'seed=5 servers=1: roll-back stop 0',
+  'client agents follow two recoveries from one backup': 'servers=1 clients=1: recover-servers 3 all twice',
 }
