@@ -17,9 +17,10 @@ export const openSessions: Judge = async (walk) => {
 export function monitorSessions(walk: Walk): void {
   const { sessions } = walk.model
   walk.repeat(4000, async () => {
-    if (walk.now < walk.deadlines.restoredAt) return
+    const askedAt = walk.now
     const before = [...sessions]
     const shown = await walk.list<{ ID: string }>(walk.server, '/v1/session/list?consistent').catch(ignoreUnanswered)
+    if (askedAt < walk.deadlines.restoredAt) return
     for (const [agent, session] of before)
       if (sessions.get(agent) === session && shown?.every(({ ID }) => ID !== session.id))
         walk.fail('session', `${agent.id} has lost its session`)
