@@ -10,10 +10,11 @@ import type { AddressWatch, ResolvedList } from './address-watch.ts'
 import { clusterOf } from './boundary.ts'
 import type { ClusterMemory } from './cluster-memory.ts'
 import { type Change, decideChange, type Encounter, type Lead } from './cluster-rules.ts'
+import { JoinList } from './join-list.ts'
 import type { JoinOutcome } from './joiner.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { Refusal } from './memberlist-context.ts'
-import { addressText, type GossipAddress, type GossipTarget, sameAddress } from './nodes.ts'
+import { addressText, type GossipTarget, sameAddress } from './nodes.ts'
 import type { NamedTarget } from './reconnector.ts'
 import { isGone, type Roster, type SerfMember, targetOfMember } from './roster.ts'
 import type { JoinOrigin } from './serf-messages.ts'
@@ -63,18 +64,19 @@ export type JoinVerdict = 'changed' | 'stayed' | 'none'
 
 export class ClusterChoice {
   readonly #options: ChoiceOptions
+  readonly #joinList: JoinList
   /** Until then, an agent that has just started may still find its own servers. */
   readonly #searchEndsAt: Instant
   #hasSeenOwnServer = false
   /** Since when the agent has known another cluster, but no live server of its own. */
   #stranded: { since: Instant; hasExplained: boolean } | undefined
-  /** The join addresses that have accepted the agent, until it has a server with a cluster ID. */
-  #accepted: readonly GossipAddress[] | undefined
   #isInquiring = false
 
   constructor(options: ChoiceOptions) {
+    const { list, roster, memory, search } = options
     this.#options = options
-    this.#searchEndsAt = options.list.timers.now + options.list.options.config.tcpTimeoutMs
+    this.#joinList = new JoinList({ ownAddress: list.options.address, roster, memory, search })
+    this.#searchEndsAt = list.timers.now + list.options.config.tcpTimeoutMs
     this.#watchFormer()
   }
 
@@ -94,8 +96,7 @@ export class ClusterChoice {
     memory.onOwnServers({ ClusterID: isOwn ? ClusterID : memory.record.ClusterID, DataID }, this.#ownServers())
     this.#hasSeenOwnServer = true
     this.#stranded = undefined
-    if (this.#accepted !== undefined || watch.listsOwnServer) memory.onListConfirmed(this.#accepted ?? [])
-    this.#accepted = undefined
+    this.#joinList.onOwnServer(watch.listsOwnServer)
     if (isOwn) sightings.onOwnServer(server)
   }
 
@@ -111,10 +112,9 @@ export class ClusterChoice {
    * ones if none of them is in the old pool, since it would answer from its old cluster meanwhile.
    */
   onRefusal(listed: ResolvedList, from: GossipTarget, other: Refusal): void {
-    const { list, memory } = this.#options
-    const isNewList = this.#leadOf(listed, [other]) === 'new-list'
-    if (!isNewList || memory.knowsAny(listed.addresses) || this.#listsMember(listed.addresses, [])) return
-    if (this.#decide({ other, lead: 'new-list', listed, restOfList: 'silent' })) list.join(from, () => {})
+    const lead = this.#joinList.leadOf(listed.addresses, [other])
+    if (lead === 'known-list' || this.#joinList.mayLeadHome(listed.addresses)) return
+    if (this.#decide({ other, lead, listed, restOfList: 'silent' })) this.#options.list.join(from, () => {})
   }
 
   afterJoin(
@@ -130,9 +130,8 @@ export class ClusterChoice {
       else if (origin === 'configuration') done(this.#afterListJoin(listed, outcome))
       else done(refusals.some((other) => this.#decide({ other, lead: origin })) ? 'changed' : 'none')
     }
-    const isDeliberate =
-      origin === 'configuration' ? this.#leadOf(listed, refusals) === 'new-list' : origin === 'operator'
-    if (isDeliberate || isEntered()) conclude()
+    const lead = origin === 'configuration' ? this.#joinList.leadOf(listed.addresses, refusals) : origin
+    if (lead === 'new-list' || lead === 'operator' || isEntered()) conclude()
     else this.#afterSearch(refusals, conclude)
   }
 
@@ -192,58 +191,12 @@ export class ClusterChoice {
   }
 
   #afterListJoin(listed: ResolvedList, outcome: JoinOutcome): JoinVerdict {
-    const { memory, search } = this.#options
-    const { addresses } = listed
     const { refusals } = outcome
-    const lead = this.#leadOf(listed, refusals)
-    const restOfList = this.#restOfList(listed, outcome)
+    const lead = this.#joinList.leadOf(listed.addresses, refusals)
+    const restOfList = this.#joinList.restOf(listed.addresses, outcome)
     if (refusals.some((other) => this.#decide({ other, lead, listed, restOfList }))) return 'changed'
-    const hasStayed = refusals.length > 0 && search.hasLiveServer
-    const refusing = new Set(refusals.map(({ from }) => from))
-    if (restOfList === 'own-pool') this.#confirmList(addresses.filter((each) => !refusing.has(each)))
-    // The next start must not take these addresses for repointed names.
-    else if (lead === 'known-list' && (hasStayed || (memory.assumesList && addresses.length > 0)))
-      memory.onListConfirmed(addresses)
-    return hasStayed ? 'stayed' : 'none'
-  }
-
-  #leadOf({ addresses }: ResolvedList, refusals: readonly Refusal[]): 'known-list' | 'new-list' {
-    const { memory, search } = this.#options
-    if (memory.isKnownList(addresses)) return 'known-list'
-    // Each source of a list, such as a cloud's API, has a join of its own.
-    const hasLedHome = memory.hasListLedHome && search.hasLiveServer
-    const isRepointed = !hasLedHome && !refusals.some((other) => this.#isLostServer(other))
-    return memory.hasSameList && !isRepointed ? 'known-list' : 'new-list'
-  }
-
-  /** Whether that cluster is a minority of the agent's servers, by their names. A container returns at a new address. */
-  #isLostServer({ clusterId, servers }: Refusal): boolean {
-    const { roster, memory } = this.#options
-    const isLost = ({ name }: NamedTarget) =>
-      memory.record.ServerNames.includes(name) && roster.get(name)?.status !== 'alive'
-    return servers.length > 0 && servers.length < memory.quorumFor(clusterId) && servers.every(isLost)
-  }
-
-  #restOfList({ addresses }: ResolvedList, outcome: JoinOutcome): Encounter['restOfList'] {
-    const { accepted, unreachable, refusals } = outcome
-    const listsOwnServer = this.#options.search.hasLiveServer && this.#listsMember(addresses, refusals)
-    if (accepted > 0 || listsOwnServer) return 'own-pool'
-    return unreachable > 0 ? 'silent' : 'none'
-  }
-
-  /** Whether a member has one of these addresses, and no other cluster has responded there. */
-  #listsMember(addresses: readonly GossipAddress[], refusals: JoinOutcome['refusals']): boolean {
-    const { list, roster } = this.#options
-    const listed = new Set(addresses.map(addressText))
-    for (const address of [list.options.address, ...refusals.map(({ from }) => from)])
-      listed.delete(addressText(address))
-    return roster.all().some((member) => member.status !== 'left' && listed.has(addressText(targetOfMember(member))))
-  }
-
-  /** A pool without a cluster ID may yet turn out to be another's. */
-  #confirmList(addresses: readonly GossipAddress[]): void {
-    if (this.#options.search.hasLiveServer) this.#options.memory.onListConfirmed(addresses)
-    else this.#accepted = addresses
+    this.#joinList.onJoined(listed.addresses, outcome)
+    return refusals.length > 0 && this.#options.search.hasLiveServer ? 'stayed' : 'none'
   }
 
   /** Includes the servers that have lost their ID in a rollback, but not the empty ones that have yet to get one. */
@@ -313,13 +266,10 @@ export class ClusterChoice {
       returnsAt: this.#returnAddresses(change, meeting, encounter),
       forgetsAddresses: change === 'move',
     })
-    if (listed !== undefined) {
-      memory.onListConfirmed(listed.addresses)
-      watch.replace(listed)
-    }
+    this.#joinList.onChangedCluster(listed?.addresses)
+    if (listed !== undefined) watch.replace(listed)
     this.#hasSeenOwnServer = false
     this.#stranded = undefined
-    this.#accepted = undefined
     enter(other.clusterId, encounter.ownServers === 'alive' || mayLive)
     this.#watchFormer()
   }
