@@ -214,6 +214,15 @@ test('a repointed name moves a restarted client agent, and so does a shortened l
     await restart([other.ip], 'other')
   }))
 
+test('a stranded client agent follows new join addresses that name another stranded one too', () =>
+  runIn(new Recovery(1), async (dc) => {
+    const second = await dc.start('second', {})
+    const rebuilt = await dc.startOther('rebuilt')
+    dc.servers[0]!.powerOff()
+    await dc.sleep(60_000)
+    await dc.reaches(await dc.restart(dc.client, { retry_join: [second.ip, rebuilt.ip] }), 'other')
+  }))
+
 test('a client agent without join addresses that has left can be joined to another cluster', () =>
   runIn(new Recovery(1), async (dc) => {
     const other = await dc.startOther()

@@ -54,7 +54,8 @@ const RULES: readonly [Change, Condition][] = [
 
   ['move', { lead: 'new-list', restOfList: NOT_OWN_POOL }],
 
-  ['follow', { ownServers: 'gone', lead: 'operator' }],
+  // A new list may name other stranded agents too.
+  ['follow', { ownServers: 'gone', lead: ['operator', 'new-list'] }],
   ['follow', { ownServers: 'gone', hasAllAddresses: true }],
   ['follow', { ownServers: 'gone', standing: 'new', lead: 'incoming-join' }],
   ['follow', { ownServers: 'gone', standing: 'new', hasSameData: true }],
