@@ -23,7 +23,8 @@ export const BOUNDS_MS = {
   promotion: 35_000,
   /** `retry_interval` or gossip's reconnect interval, and then as for a start. */
   rejoin: 50_000,
-
+  /** As in Consul, a sync that was refused is repeated after 15 to 30 s. */
+  resync: 35_000,
   /** The agents' next full sync, and the grace of restored nodes that no longer exist. */
   restore: 90_000,
   /** After a partition, an agent may pass on the servers' outdated view of its own side for this long. */

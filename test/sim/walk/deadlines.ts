@@ -22,6 +22,8 @@ export class Deadlines {
   readonly #changes = new Map<string, { dueAt: Instant; boundMs: Millis; agent: Agent | undefined }>()
   /** By data directory: the services that were on their way out of the answers when its agent crashed. */
   readonly #interrupted = new Map<string, string[]>()
+  /** The data directories with which an agent has started. */
+  readonly #directories = new Set<string>()
   #detectedAt: Instant = 0
   readonly #model: Model
   readonly #now: () => Instant
@@ -81,6 +83,18 @@ export class Deadlines {
       this.#changes.set(key, { dueAt: Math.max(this.allow(boundMs), this.dueAt(key)), boundMs, agent })
     }
     this.#interrupted.delete(agent.directory)
+    if (!this.#directories.has(agent.directory)) this.#succeed(agent)
+    this.#directories.add(agent.directory)
+  }
+
+  /** A new node that takes over before its predecessor has failed removes that one's instances only when it syncs. */
+  #succeed({ address }: Agent): void {
+    for (const service of SERVICES) {
+      const key = keyOf({ service, address })
+      const change = this.#changes.get(key)
+      if (change !== undefined && change.dueAt > this.#now() && !this.healthy.has(key))
+        change.dueAt = Math.max(change.dueAt, this.allow(BOUNDS_MS.resync))
+    }
   }
 
   /** Call when a drain ends. It has hidden any change of the agent's instances that is still under way. */
