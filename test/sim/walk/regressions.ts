@@ -43,6 +43,10 @@ export const REGRESSIONS = {
   'a server is replaced at once under its name': 'clients=1: stop leader; start former-leader new-address empty',
   'a restarted client agent stays with its servers when s1 has formed a cluster of its own':
     'clients=1 bootstrap=s1 join=s1: put c1 a; stray-server 35 stop 1',
+  'an empty server at the address of the lost leader answers no forwarded read':
+    'clients=1 bootstrap=s1 join=s1: stray-server 2 stop 1',
+  'a prepared server does not wait for the client agents that it lists':
+    'clients=3 bootstrap=expect-s1 join=all: recover-servers 2 last',
   'a client agent waits for its servers when an empty s1 boots first':
     'clients=1 bootstrap=s1 join=s1 by=name: stray-server 35 power-cut 20',
   'a rebuilt server collects its client agents by retry_join':
