@@ -1,7 +1,7 @@
 /** A lost server costs no client agent its cluster, and a rebuilt one collects the agents that it names. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { REFUSED_OTHER_CLUSTER, WAITING_FOR_OWN_SERVERS } from '../../src/model/cluster/join-remedy.ts'
+import { joinRemedy, REFUSED_OTHER_CLUSTER, WAITING_FOR_OWN_SERVERS } from '../../src/model/cluster/join-remedy.ts'
 import { ALONE, Clusters } from './agents/clusters.ts'
 import { runIn } from './agents/datacenter.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
@@ -276,7 +276,7 @@ test('neither a rival nor a server of another datacenter collects a stranded cli
     dc.servers[0]!.powerOff()
     const client = await dc.restart(dc.client, LISTS_S1)
     await dc.sleep(30_000)
-    assert.match(await dc.join(rival, client), /belongs to another cluster/)
+    assert.match(joinRemedy(await dc.join(rival, client))!, /run consul join at that agent/)
     assert.match(await dc.join(remote, client), /^500/)
     await dc.sleep(60_000)
     assert.equal(await dc.idOf(client), id)

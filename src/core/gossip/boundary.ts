@@ -6,7 +6,7 @@
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { CLUSTER_TAG, idsDiffer, parseId } from '../../model/cluster/identity.ts'
-import { OTHER_CLUSTER } from '../../model/cluster/join-remedy.ts'
+import { OTHER_CLUSTER, WITHOUT_SERVER } from '../../model/cluster/join-remedy.ts'
 import type { Memberlist } from './memberlist.ts'
 import type { Boundary, Refusal } from './memberlist-context.ts'
 import { type Alive, NODE_ALIVE, NODE_LEFT, NODE_SUSPECT, type NodeState } from './messages.ts'
@@ -112,10 +112,12 @@ export class ClusterBoundary implements Boundary {
     if (sender !== undefined) this.onResponse(sender, clusterOf(sender))
     const clusterId = clusterOf(witnesses[0]!)
     this.#options.onSighting(clusterId, witnesses[0]!)
+    const ids = `its cluster ID is ${clusterId}, and this agent's is ${this.clusterId}`
+    const isStranded = servers.length === 0 && this.#options.roster.servers().some((server) => !isGone(server))
     return {
       clusterId,
       servers: servers.filter((each) => clusterOf(each) === clusterId),
-      message: `the peer ${OTHER_CLUSTER}: its cluster ID is ${clusterId}, and this agent's is ${this.clusterId}`,
+      message: `the peer ${OTHER_CLUSTER}: ${ids}${isStranded ? `; ${WITHOUT_SERVER}` : ''}`,
     }
   }
 

@@ -7,15 +7,20 @@ export const OTHER_CLUSTER = 'belongs to another cluster'
 export const SERVER_OF_OTHER_CLUSTER = `the server ${OTHER_CLUSTER}`
 export const REFUSED_OTHER_CLUSTER = `refused an agent that ${OTHER_CLUSTER}`
 const LOST_DISK_REMEDY =
-  'if a server has lost its data and has started a cluster of its own, stop it, move its data_dir away, and start it with -retry-join=ADDRESS of a server that has the data'
+  'if a server has lost its data and has started a cluster of its own while the other servers still run, stop it, move its data_dir away, and start it with -retry-join=ADDRESS of one of them'
 const PARTING_REMEDY =
   'let the retry_join of each agent name one cluster only, and give each cluster its own gossip key. To move a client agent, change its retry_join and restart it. To move a server, save a snapshot of it, and start it on an empty data_dir'
 export const CONTACT_REMEDY = `${LOST_DISK_REMEDY}. Otherwise, ${PARTING_REMEDY}`
 export const WAITING_FOR_OWN_SERVERS = "none of this agent's servers responds, but it does not follow another cluster"
 export const FOLLOW_REMEDY =
   'start its servers. If they are lost for good, run consul join with the address of a new server at this agent'
+export const WITHOUT_SERVER = 'it has no live server'
 
 const REMEDIES: readonly [reason: string, remedy: string][] = [
+  [
+    WITHOUT_SERVER,
+    "a join does not collect an agent that runs an earlier release, or that has known this cluster while its own servers ran. If those are lost for good, run consul join at that agent, with the address of one of this cluster's servers",
+  ],
   [OTHER_CLUSTER, `two clusters cannot be merged: ${CONTACT_REMEDY}`],
   [
     'No installed keys could decrypt',

@@ -234,6 +234,18 @@ test('a contact with another cluster names both, until it has ended', () => {
   assert.match(after(0, [member('old', {})])[0]!.Evidence[1]!, /perhaps in both: old$/)
 })
 
+test('a contact is ended by bringing the empty server back, or for a stranded agent, by a join', () => {
+  const Fields = { cluster_id: 'ours', other_cluster_id: 'theirs', agent: 's1 (10.0.0.9:8301)' }
+  const agent = server('c1', { Log: [{ ...logged(REFUSED_OTHER_CLUSTER, 0), Fields }] })
+  const remedyWith = (role: string) =>
+    findings({
+      members: [{ ...member('other', { role, proconsul_cluster: 'ours' }), Addr: '10.0.0.2', Port: 8301 }],
+      agents: [{ ...agent, Stats: { serf_lan: { members: '1' } } }],
+    }).find(({ Check }) => Check === 'other-cluster')!.Remedy
+  assert.match(remedyWith('consul'), /move its data_dir away/)
+  assert.match(remedyWith('node'), /^This agent has no live server: .* run consul join/)
+})
+
 test('a state that was set aside is named by its file, and one that cannot be is critical', () => {
   const SetAside = ['/data/set-aside/consul-1.snap']
   const agents = [server('s1', { SetAside }), server('s2', { Log: [logged(SET_ASIDE_FAILED, 0)] })]
