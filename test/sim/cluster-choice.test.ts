@@ -164,6 +164,27 @@ for (const isRestarted of [true, false])
       LONG_MS,
     ))
 
+test('an agent waits too in its first start after the upgrade, and draws no other along when it follows', () =>
+  runIn(
+    new Recovery(3),
+    async (dc) => {
+      const second = await dc.start('second', {})
+      await dc.sleep(5000)
+      for (const machine of dc.machines) machine.powerOff()
+      await dc.downgradeRecord(dc.client)
+      const s1 = await dc.rebuildS1()
+      await dc.client.start()
+      await dc.sleep(200_000)
+      assert.equal(await dc.alive(s1), 's1')
+      await second.start()
+      await dc.sleep(200_000)
+      assert.equal(await dc.alive(s1), 'client s1')
+      for (const server of dc.servers.slice(1)) await server.start()
+      for (const at of [dc.client, second]) await dc.reaches(at, 'writable')
+    },
+    LONG_MS,
+  ))
+
 test('no agent reads from an empty server that has taken the address of the leader at once', () =>
   runIn(new Recovery(3), async (dc) => {
     await dc.sleep(15_000)

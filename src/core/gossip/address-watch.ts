@@ -11,7 +11,7 @@ import type { FormerCluster } from '../../model/cluster/client-record.ts'
 import { idsDiffer } from '../../model/cluster/identity.ts'
 import type { JoinRequest } from './joiner.ts'
 import type { Memberlist } from './memberlist.ts'
-import type { Refusal } from './memberlist-context.ts'
+import type { ExchangeDone, Refusal } from './memberlist-context.ts'
 import { addressText, type GossipAddress } from './nodes.ts'
 import { isGone, type Roster, targetOfMember } from './roster.ts'
 
@@ -97,7 +97,10 @@ export class AddressWatch {
     list.ping(address, (_, theirs = '') => {
       if (!idsDiffer(theirs, ownId()) || !isOfInterest(theirs) || list.leaving) return
       this.#leadsElsewhere ||= isListed
-      list.join(address, (_, other) => other && onRefusal(other, isListed))
+      const done: ExchangeDone = (_, other) => other && onRefusal(other, isListed)
+      // A join would collect a stranded agent, which only the configuration may ask for.
+      if (isListed) list.join(address, done)
+      else list.exchange(address, done)
     })
   }
 

@@ -107,7 +107,10 @@ export class ClusterMemory {
   /** The size of a majority of the former cluster's servers if that is meant, and otherwise of the agent's own. */
   quorumFor(clusterId: string): number {
     const { Former, Servers } = this.#record
-    return clusterId === Former?.ClusterID ? Former.Quorum : Math.floor(Servers.length / 2) + 1
+    if (clusterId === Former?.ClusterID) return Former.Quorum
+    // Release 0.5.0 did not store which members were servers. Two of them may have been a majority of three.
+    const servers = Servers.length > 0 ? Servers.length : Math.min(this.#lastMembers.length, 3)
+    return Math.floor(servers / 2) + 1
   }
 
   /** Call while a server of the agent's cluster is alive. */

@@ -197,8 +197,8 @@ export class Memberlist implements MemberlistContext {
   }
 
   /** A push/pull with a member, outside the schedule. */
-  exchange(to: GossipTarget): void {
-    this.#exchanges.exchange(to, false, () => {})
+  exchange(to: GossipTarget, done: ExchangeDone = () => {}): void {
+    this.#exchanges.exchange(to, false, done)
   }
 
   handleStream(id: number, from: GossipAddress, message: StreamMessage): void {
