@@ -235,6 +235,16 @@ test('a repointed name moves a restarted client agent, and so does a shortened l
     await restart([other.ip], 'other')
   }))
 
+test('the first start after the upgrade can move a client agent to a cluster of several servers', () =>
+  runIn(new Recovery(1), async (dc) => {
+    const other = await dc.startOther()
+    await dc.start('follower', { server: true, retry_join: [other.ip] })
+    await dc.sleep(15_000)
+    await dc.client.terminate()
+    await dc.downgradeRecord(dc.client)
+    await dc.reaches(await dc.restart(dc.client, { retry_join: [other.ip] }), 'other')
+  }))
+
 test('a stranded client agent follows new join addresses that name another stranded one too', () =>
   runIn(new Recovery(1), async (dc) => {
     const second = await dc.start('second', {})

@@ -5,7 +5,7 @@
 
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { DATA_TAG, idsDiffer, parseId } from '../../model/cluster/identity.ts'
-import { FOLLOW_REMEDY, WAITING_FOR_OWN_SERVERS } from '../../model/cluster/join-remedy.ts'
+import { FOLLOW_REMEDY, MOVE_REMEDY, STAYING, WAITING_FOR_OWN_SERVERS } from '../../model/cluster/join-remedy.ts'
 import type { AddressWatch, ResolvedList } from './address-watch.ts'
 import { clusterOf } from './boundary.ts'
 import type { ClusterMemory } from './cluster-memory.ts'
@@ -196,7 +196,11 @@ export class ClusterChoice {
     const restOfList = this.#joinList.restOf(listed.addresses, outcome)
     if (refusals.some((other) => this.#decide({ other, lead, listed, restOfList }))) return 'changed'
     this.#joinList.onJoined(listed.addresses, outcome)
-    return refusals.length > 0 && this.#options.search.hasLiveServer ? 'stayed' : 'none'
+    const [other] = refusals
+    if (other === undefined || !this.#options.search.hasLiveServer) return 'none'
+    const fields = { other_cluster_id: other.clusterId, remedy: MOVE_REMEDY }
+    if (restOfList !== 'own-pool') this.#options.list.log('warn', STAYING, fields)
+    return 'stayed'
   }
 
   /** Includes the servers that have lost their ID in a rollback, but not the empty ones that have yet to get one. */

@@ -31,6 +31,9 @@ export class JoinList {
 
   leadOf(addresses: Addresses, refusals: readonly Refusal[]): 'known-list' | 'new-list' {
     const { memory, search } = this.#options
+    // With no list to compare with, only a lone server is taken for one that has lost its disk.
+    const leadsToSeveral = refusals.some(({ servers }) => servers.length > 1)
+    if (memory.assumesList && leadsToSeveral && !memory.knowsAny(addresses)) return 'new-list'
     if (memory.isKnownList(addresses)) return 'known-list'
     // Each source of a list, such as a cloud's API, has a join of its own.
     const hasLedHome = memory.hasListLedHome && search.hasLiveServer

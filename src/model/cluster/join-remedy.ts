@@ -14,6 +14,9 @@ export const CONTACT_REMEDY = `${LOST_DISK_REMEDY}. Otherwise, ${PARTING_REMEDY}
 export const WAITING_FOR_OWN_SERVERS = "none of this agent's servers responds, but it does not follow another cluster"
 export const FOLLOW_REMEDY =
   'start its servers. If they are lost for good, run consul join with the address of a new server at this agent'
+export const STAYING = "staying with this agent's servers, although its join addresses lead to another cluster"
+export const MOVE_REMEDY =
+  'if the agent should move there, stop it, and delete serf/identity.json and serf/local.snapshot in its data_dir'
 export const WITHOUT_SERVER = 'it has no live server'
 
 const REMEDIES: readonly [reason: string, remedy: string][] = [
