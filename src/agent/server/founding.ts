@@ -2,6 +2,7 @@
  * Runs while a server's log is empty: looks for other servers, asks them what they have, and founds a cluster or leaves
  * that to another. It performs the effects of core/leader/founder.ts.
  */
+import { pushAll } from '../../base/data/lists.ts'
 import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -160,7 +161,7 @@ class Founding {
     const found = await Promise.all(plain.map((entry) => resolveJoin(host, entry, config.ports.serfLan, LOOKUP_MS)))
     const others = distinctAddresses(found.flatMap(({ at }) => at)).filter((each) => !isOwnAddress(config, each))
     const targets = others.map((each) => joinHostPort(each.host, each.port))
-    if (purpose === 'search') targets.push(...entries.filter(isDiscovery))
+    if (purpose === 'search') pushAll(targets, entries.filter(isDiscovery))
     if (targets.length > 0 && !this.#isStopped) {
       await (purpose === 'search' ? pools.tryJoin(targets) : pools.lan.join(targets).catch(() => {}))
     }

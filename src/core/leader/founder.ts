@@ -141,7 +141,7 @@ export class Founder implements Core<FounderInput, FounderEffect> {
   }
 
   wakeAt(): Instant | null {
-    return this.#due.size === 0 ? null : Math.min(...this.#due.values())
+    return this.#due.size === 0 ? null : [...this.#due.values()].reduce((a, b) => Math.min(a, b))
   }
 
   #start(now: Instant, task: Task): void {

@@ -4,7 +4,7 @@
 
 import { formatGoDuration } from '../../../base/go/duration.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import { NANOS_PER_MS } from '../../../base/text/units.ts'
+import { type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
 import type { GossipAddress } from '../../../core/gossip/nodes.ts'
 import type { JoinOrigin } from '../../../core/gossip/serf-messages.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
@@ -16,10 +16,12 @@ import type { JoinConfig } from '../../config/runtime.ts'
 import { type DiscoverDeps, discover } from '../discover/discover.ts'
 import type { GossipPool } from './gossip.ts'
 import type { PoolName } from './pool.ts'
-import { resolveEntries } from './resolver.ts'
+import { type ResolverDeps, resolveEntries } from './resolver.ts'
 
 /** Replaces an interval below a millisecond, since that also paces the watch for being cut off, which never ends. */
 const ZERO_RETRY_MS = 50
+
+type AddressWatch = Pick<GossipPool, 'port' | 'needsLookups' | 'setJoinAddresses'>
 
 export interface JoinsDeps {
   host: DiscoverDeps['host'] & Pick<Host, 'ready' | 'lookup'>
@@ -30,7 +32,7 @@ export interface JoinsDeps {
   /** Whether the agent has lost all other servers of the pool. */
   isCutOff(pool: PoolName): boolean
   /** Gets the current addresses behind the LAN's list at each retry interval, while it asks for them. */
-  addressWatch?: Pick<GossipPool, 'port' | 'needsLookups' | 'setJoinAddresses'>
+  addressWatch?: AddressWatch
   /** Called when the join retries are exhausted. */
   stopAgent(failure: Error): void
 }
@@ -52,9 +54,9 @@ export interface Joins {
 }
 
 export function makeJoins({ host, lan, wan, configs, isCutOff, addressWatch, stopAgent }: JoinsDeps): Joins {
-  const retries = new Set<Cancel>()
   const stopping = new AbortController()
   const { signal } = stopping
+  const timers = retryTimers(host, signal)
 
   async function join(
     addresses: readonly string[],
@@ -125,30 +127,16 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, addressWatch, sto
       if (isCutOff(pool)) {
         host.log.info('Lost contact with all servers, rejoining cluster...', { cluster })
         void attempt()
-      } else if (pool === 'lan' && addressWatch?.needsLookups) void lookUpAgain().finally(() => later(watch))
+      } else if (pool === 'lan' && addressWatch?.needsLookups)
+        void lookUpAgain(addressWatch, configs.lan, { host, cluster, signal }).finally(() => later(watch))
       else later(watch)
     }
 
-    const later = (run: () => void) => {
-      if (signal.aborted) return
-      const cancel = host.wake(host.now() + (retryIntervalMs >= 1 ? retryIntervalMs : ZERO_RETRY_MS), () => {
-        retries.delete(cancel)
-        run()
-      })
-      retries.add(cancel)
-    }
+    const later = (run: () => void) => timers.after(retryIntervalMs, run)
 
     if (!now) return later(watch)
     host.log.info('Joining cluster...', { cluster })
     void attempt()
-  }
-
-  async function lookUpAgain(): Promise<void> {
-    if (addressWatch === undefined) return
-    const entries = [...configs.lan.atStart, ...configs.lan.retry]
-    const found = await resolveEntries(entries, addressWatch.port, { host, cluster: 'LAN', signal })
-    const unresolved = entries.filter((_, at) => found[at]?.length === 0).map(redactAddress)
-    if (!signal.aborted) addressWatch.setJoinAddresses(found.flat(), unresolved)
   }
 
   /** Joins the addresses of each source as they arrive. Rejects if no node was joined. */
@@ -184,9 +172,31 @@ export function makeJoins({ host, lan, wan, configs, isCutOff, addressWatch, sto
       // successful LAN join signals it.
       if (configs.lan.atStart.length + configs.lan.retry.length === 0) host.ready?.()
     },
-    stop() {
-      stopping.abort()
-      for (const cancel of retries) cancel()
+    stop: () => stopping.abort(),
+  }
+}
+
+/** The pauses between attempts, which end with the signal. */
+function retryTimers(host: JoinsDeps['host'], signal: AbortSignal) {
+  const pending = new Set<Cancel>()
+  signal.addEventListener('abort', () => {
+    for (const cancel of pending) cancel()
+  })
+  return {
+    after(intervalMs: Millis, run: () => void): void {
+      if (signal.aborted) return
+      const cancel = host.wake(host.now() + (intervalMs >= 1 ? intervalMs : ZERO_RETRY_MS), () => {
+        pending.delete(cancel)
+        run()
+      })
+      pending.add(cancel)
     },
   }
+}
+
+async function lookUpAgain(watch: AddressWatch, { atStart, retry }: JoinConfig, deps: ResolverDeps): Promise<void> {
+  const entries = [...atStart, ...retry]
+  const found = await resolveEntries(entries, watch.port, deps)
+  const unresolved = entries.filter((_, at) => found[at]?.length === 0).map(redactAddress)
+  if (!deps.signal.aborted) watch.setJoinAddresses(found.flat(), unresolved)
 }
