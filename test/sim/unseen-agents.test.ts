@@ -15,22 +15,25 @@ const SERF_PORT = 8301
 
 test('an agent that syncs with a rebuilt server and dies before it joins leaves DNS, and a copy of its node stays', () =>
   runIn(new Datacenter(1, { shared: SHARED }), async (dc) => {
-    await dc.send('PUT /v1/agent/service/register', { Name: 'web', Port: 80 })
     await dc.sleep(5000)
     const { Node } = await dc.json<{ Node: Record<string, unknown> }>('GET /v1/catalog/node/client')
-    const lost = dc.servers[0]!
+    // A server refuses an agent with another cluster ID. This one has none, like those of Consul.
+    const lost = dc.add('lost', { server: true, bootstrap_expect: 3, retry_join: [] })
+    const agent = dc.add('agent', { retry_join: [lost.ip], services: [{ name: 'web', port: 80 }] })
+    for (const machine of [lost, agent]) await machine.start()
+    await dc.sleep(5000)
     lost.crash()
     await dc.sleep(60_000)
-    const settings = { ...SHARED, node_name: 's1', bind_addr: lost.ip, server: true, bootstrap_expect: 1 }
+    const settings = { ...SHARED, node_name: 'lost', bind_addr: lost.ip, server: true, bootstrap: true, retry_join: [] }
     const at = new Machine(dc.network, 7000, settings, () => {})
     const count = async (name: string) => (await dc.resolve(`${name}.consul`, at, 2000))?.length
     dc.machines.push(at)
-    dc.network.faults.add({ from: [dc.client], to: [at], port: SERF_PORT, loss: 1 })
+    dc.network.faults.add({ from: [agent], to: [at], port: SERF_PORT, loss: 1 })
     await at.start()
     await dc.until('the sync', async () => (await count('web.service')) === 1)
-    dc.client.crash()
+    agent.crash()
     const diedAt = dc.world.now
-    assert.doesNotMatch(await dc.send('GET /v1/agent/members', '', { at }), /"client"/)
+    assert.doesNotMatch(await dc.send('GET /v1/agent/members', '', { at }), /"agent"/)
     const ID = '11111111-1111-1111-1111-111111111111'
     const { Address, TaggedAddresses, Meta } = Node
     const copy = { ID, Node: 'copy', Address, TaggedAddresses, NodeMeta: Meta, Service: { Service: 'copied' } }
@@ -39,6 +42,6 @@ test('an agent that syncs with a rebuilt server and dies before it joins leaves 
     await dc.until('the end of the instance', async () => (await count('web.service')) === 0)
     assert.ok(dc.world.now - diedAt <= BOUNDS_MS.failure, `${dc.world.now - diedAt} ms`)
     await dc.sleep(120_000)
-    assert.deepEqual([await count('client.node'), await count('copied.service')], [0, 1])
+    assert.deepEqual([await count('agent.node'), await count('copied.service')], [0, 1])
     assert.equal(await dc.send('GET /v1/health/node/copy', '', { at }), '200 []')
   }))
