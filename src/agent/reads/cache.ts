@@ -43,6 +43,8 @@ const REFRESHED: Record<CachedMethod, boolean> = {
 const IDLE_MS_MAX = 72 * 3_600_000
 /** Shorter idle limit for streamed entries, which cost a server work on every change. */
 const STREAMED_IDLE_MS_MAX = 20 * 60_000
+/** A hit ends a longer backoff, which would keep an entry in use outdated for up to a minute after an outage. */
+const USED_BACKOFF_MS_MAX = 2_000
 const ENTRIES: Limit = {
   name: 'cache_max_entries',
   message:
@@ -182,6 +184,8 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   readonly #refreshed: boolean
   /** Since when the result may be out of date; null while a refresh keeps it current. */
   #agesFrom: Instant | null = null
+  /** When the last refresh in the background failed; undefined after a result. */
+  #failedAt: Instant | undefined
   /** The value of `expiries` when the read in flight was sent, and when the one that gave the result was. */
   #readExpiries = 0
   #resultExpiries = 0
@@ -202,6 +206,7 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   hit(options: QueryOptions): { reply: AnyReply; hit: true; ageMs: number } | undefined {
     if (!this.isFresh(options) || this.#needsRevalidation(options)) return undefined
     this.#shared.meters.hit(this.#method)
+    if (this.#failedAt !== undefined && this.host.now() - this.#failedAt >= USED_BACKOFF_MS_MAX) this.watch.readNow()
     return { reply: this.reply(this.host.now()), hit: true, ageMs: this.#ageMs() }
   }
 
@@ -262,6 +267,7 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     const index = Math.max(1, reply.Index ?? 0)
     shared.meters.fetched(this.#method, true)
     if (replaces) shared.expiries += 1
+    this.#failedAt = undefined
     this.#agesFrom = this.#refreshed ? null : this.host.now()
     this.#resultExpiries = this.#readExpiries
     shared.store.set(this, QUERY_COPIES * this.key.length + sizeOf(reply))
@@ -273,6 +279,7 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   onError(error: unknown): void {
     this.#shared.meters.fetched(this.#method, false)
     this.#agesFrom ??= this.host.now()
+    if (this.#refreshed) this.#failedAt = this.host.now()
     this.release({ error })
     const isRejected = error instanceof ConsulError && isAclError(error.code)
     if (this.result === undefined || isRejected) this.#shared.store.drop(this)

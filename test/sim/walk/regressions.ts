@@ -58,5 +58,7 @@ export const REGRESSIONS = {
   'caches follow a server that is wiped and starts at once':
     'seed=2 servers=1 dns-cache: rebuild-servers stop 0 empty in-place',
   "caches follow a rollback of the server's disk": 'seed=5 servers=1: roll-back stop 0',
+  'a cached result is current soon after a long outage':
+    'servers=1 clients=1: restart-servers kill 80; register s1 healthy; wait 20',
   'client agents follow two recoveries from one backup': 'servers=1 clients=1: recover-servers 3 all twice',
 }
