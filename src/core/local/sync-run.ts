@@ -188,6 +188,10 @@ export class SyncRun {
     state.nodeDirty ||= !sameNodeInfo(node.NodeServices?.Node ?? null, settings)
     compareServices(state, node.NodeServices?.Services ?? [])
     compareChecks(this.#deps, state, checks, health.HealthChecks ?? [])
+    // The rows of an earlier owner of the name may look like this agent's, but the leader is about to delete them.
+    const catalogId = node.NodeServices?.Node?.ID ?? ''
+    const isPredecessors = catalogId !== '' && catalogId !== settings.nodeId
+    if (isPredecessors) for (const table of TABLES) for (const id of state[table].keys()) state.dirty[table].add(id)
   }
 
   #logInSync(): void {

@@ -60,5 +60,7 @@ export const REGRESSIONS = {
   "caches follow a rollback of the server's disk": 'seed=5 servers=1: roll-back stop 0',
   'a cached result is current soon after a long outage':
     'servers=1 clients=1: restart-servers kill 80; register s1 healthy; wait 20',
+  'a restored server at a new address registers its instances again':
+    'servers=1 bootstrap=s1 join=all acl: power-off c1; wait 10; rebuild-servers stop 51 restored retry-join',
   'client agents follow two recoveries from one backup': 'servers=1 clients=1: recover-servers 3 all twice',
 }
