@@ -70,7 +70,8 @@ export class ClusterChoice {
   #hasSeenOwnServer = false
   /** Since when the agent has known another cluster, but no live server of its own. */
   #stranded: { since: Instant; hasExplained: boolean } | undefined
-  #isInquiring = false
+  /** The clusters that have had their turn in the present round of inquiries. A new one is asked at once. */
+  #inquired: Set<string> | undefined
 
   constructor(options: ChoiceOptions) {
     const { list, roster, memory, search } = options
@@ -157,17 +158,27 @@ export class ClusterChoice {
   /** Looks for its own servers and for a successor, for as long as the agent is stranded. */
   review(): void {
     const { list, memory, search, sightings } = this.#options
-    if (this.#isInquiring || list.leaving || !this.isStranded) return
+    if (list.leaving || !this.isStranded) return
     this.#stranded ??= { since: list.timers.now, hasExplained: false }
-    this.#isInquiring = true
-    list.timers.after(INQUIRY_MS, () => {
-      this.#isInquiring = false
+    const isNewRound = this.#inquired === undefined
+    const inquired = this.#inquired ?? this.#startRound()
+    if (!this.#hasSeenOwnServer && list.timers.now < this.#searchEndsAt) return
+    if (!this.#hasSeenOwnServer && isNewRound) search.run(() => {})
+    for (const { agent, clusterId } of sightings.all()) {
+      const mayBeSuccessor =
+        !inquired.has(clusterId) && (memory.standingOf(clusterId) === 'new' || memory.knowsAny([agent]))
+      inquired.add(clusterId)
+      if (mayBeSuccessor) this.#inquire(agent)
+    }
+  }
+
+  #startRound(): Set<string> {
+    this.#inquired = new Set()
+    this.#options.list.timers.after(INQUIRY_MS, () => {
+      this.#inquired = undefined
       this.review()
     })
-    if (!this.#hasSeenOwnServer && list.timers.now < this.#searchEndsAt) return
-    if (!this.#hasSeenOwnServer) search.run(() => {})
-    for (const { agent, clusterId } of sightings.all())
-      if (memory.standingOf(clusterId) === 'new' || memory.knowsAny([agent])) this.#inquire(agent)
+    return this.#inquired
   }
 
   /** Only a server's own reply counts, since other agents go on listing servers that have just died. */
