@@ -65,7 +65,9 @@ function lookUp(walk: Walk, service: string, agent: Agent): void {
     const hasServers = !agent.isCutOff && askedAt > Math.max(agent.readyAt, walk.deadlines.availableAt)
     if (hasServers) hadServersAt = askedAt
     const isKnown = knownAt === process && hadServersAt >= walk.deadlines.resumedAt
-    const mustAnswer = hasServers || (walk.deadlines.isRecovering && isKnown)
+    // A name that has lost its last instance since the previous lookup has no last known answer.
+    const hasInstance = () => [...walk.deadlines.healthy.values()].some((each) => each.service === service)
+    const mustAnswer = hasServers || (walk.deadlines.isRecovering && isKnown && hasInstance())
     knownAt = response?.answers?.length ? process : undefined
     if (code === NOERROR || code === NXDOMAIN)
       answers.judge(
