@@ -16,6 +16,8 @@ import type { Walk } from '../walk.ts'
 import { cycleServers } from './outage.ts'
 import type { Steps } from './step.ts'
 
+/** A lone server elects itself at once. */
+const ELECTION_MS = 1000
 const OWN_CLUSTER = { bootstrap: true, bootstrap_expect: undefined, retry_join: [], retry_join_wan: [] }
 
 export const STRAY_SERVER_STEPS: Steps = {
@@ -44,6 +46,17 @@ async function loseFirstServer(walk: Walk, [seconds, how, pause]: string[]): Pro
     directory: model.unique('stray'),
   })
   stray.process = await launchAgent(walk, stray, OWN_CLUSTER)
+  await walk.driver.sleep(ELECTION_MS)
+  const leader = await walk.read<string>(stray, '/v1/status/leader')
+  if (leader !== '' && leader !== `${stray.address}:8300`) {
+    // The leader has reached it before its own election, so it is a member again.
+    stray.process.kill()
+    await stray.process.exited
+    emptyDirectory(walk, first)
+    first.directory = stray.directory
+    await startAgent(walk, first, { joinList: joinListOf(walk, [walk.server!]) })
+    return undefined
+  }
   await settle(walk)
 
   await restartClients(walk, how!, Number(pause))
