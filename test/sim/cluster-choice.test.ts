@@ -164,6 +164,19 @@ for (const isRestarted of [true, false])
       LONG_MS,
     ))
 
+test('an agent that once followed an empty rebuild returns to that cluster after a later loss', () =>
+  runIn(new Recovery(1), async (dc) => {
+    dc.servers[0]!.powerOff()
+    const second = await dc.rebuildS1()
+    await dc.reaches(dc.client, 'other')
+    const third = await dc.start('third', ALONE)
+    await dc.until('a write', async () => (await dc.send('PUT /v1/kv/third', '', { at: third })) === '200 true')
+    second.powerOff()
+    assert.equal(await dc.join(third, dc.client), '200')
+    await second.start()
+    await dc.reaches(dc.client, 'other')
+  }))
+
 test('an agent waits too in its first start after the upgrade, and draws no other along when it follows', () =>
   runIn(
     new Recovery(3),

@@ -149,8 +149,9 @@ export class ClusterMemory {
     const { ClusterID, DataID, Rivals, Superseded, Former } = this.#record
     const left = { ClusterID, DataID }
     const isRestore = isSameData(left, to)
-    // Of two clusters that the agent has lost in a row, the first is the one with its data.
-    const earlier = returnsAt !== undefined && Former?.ClusterID !== to.ClusterID ? Former : undefined
+    // While it still looks for an earlier cluster's servers, that is the one with its data.
+    const keepsEarlier = returnsAt !== undefined && (isRestore || Boolean(Former?.Servers.length))
+    const earlier = keepsEarlier && Former?.ClusterID !== to.ClusterID ? Former : undefined
     const former = returnsAt && { ...left, Servers: [...returnsAt], Quorum: this.quorumFor(ClusterID) }
     const others = (ids: string[]) => ids.filter((id) => id !== to.ClusterID)
     this.#lastMembers = []
