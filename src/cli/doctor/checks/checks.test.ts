@@ -241,7 +241,7 @@ test('a contact is ended by bringing the empty server back, or for a stranded ag
     findings({
       members: [{ ...member('other', { role, proconsul_cluster: 'ours' }), Addr: '10.0.0.2', Port: 8301 }],
       agents: [{ ...agent, Stats: { serf_lan: { members: '1' } } }],
-    }).find(({ Check }) => Check === 'other-cluster')!.Remedy
+    }).find(({ Check }) => Check === 'other-cluster')!.Remedy!
   assert.match(remedyWith('consul'), /move its data_dir away/)
   assert.match(remedyWith('node'), /^This agent has no live server: .* run consul join/)
 })
