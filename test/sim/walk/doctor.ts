@@ -3,6 +3,7 @@ import type { Finding } from '../../../src/cli/doctor/finding.ts'
 import { runDoctor } from '../agents/doctor.ts'
 import { isReceiverDown } from './features/notifications.ts'
 import type { Agent } from './model.ts'
+import type { Action } from './plan.ts'
 import type { Walk } from './walk.ts'
 
 /** How long a finding may outlast its cause: doctor reads the recent log, and the WAN settles after the LAN. */
@@ -24,8 +25,13 @@ const IS_TRUE: Partial<Record<string, (walk: Walk, finding: Finding, at: Agent) 
   services: (walk, finding, at) =>
     namesNoHealthyService(walk, finding) || (at.api.includes('dead') && finding.Summary.includes('keeps api on')),
   'service-removed': namesNoHealthyService,
-  'other-cluster': ({ plan }) => plan.actions.some(([step]) => STEPS_WITH_OTHER_CLUSTER.includes(step)),
+  'other-cluster': ({ plan }) => plan.actions.some(meetsOtherCluster),
   versions: ({ model }) => new Set(model.reachable('server').map(({ version }) => version)).size > 1,
+}
+
+/** A vacated address may still be in a `retry_join`, which then leads to the server of the second datacenter. */
+function meetsOtherCluster([step, id, ...changes]: Action): boolean {
+  return STEPS_WITH_OTHER_CLUSTER.includes(step) || (id === 'w1' && changes.includes('used-address'))
 }
 
 function namesNoHealthyService({ model }: Walk, { Summary }: Finding): boolean {
