@@ -1,5 +1,6 @@
 /** `restart AGENT...` runs `consul restart` on all of them at once. It changes nothing in the model, and excuses nothing. */
 import type { RestartStatus } from '../../../../src/model/cluster/restart.ts'
+import { BOUNDS_MS } from '../bounds.ts'
 import type { Agent } from '../model.ts'
 import { findAgent, ignoreUnanswered, keepsQuorum } from '../operator.ts'
 import type { Walk } from '../walk.ts'
@@ -24,7 +25,11 @@ export const RESTART_STEPS: Steps = {
       async function restartQueued(): Promise<void> {
         for (const [at, agent] of queue) refusals[at] = await restart(walk, agent, mustRestart[at]!)
       }
+      // As in Consul, each new leader starts the stabilization time of a server that awaits its promotion again.
+      const delaysPromotion = !isSettled && agents.some(({ role }) => role === 'server')
+      if (delaysPromotion) walk.deadlines.allow(BOUNDS_MS.promotion)
       await Promise.all(Array.from({ length: walk.driver.sharedCores ?? agents.length }, restartQueued))
+      if (delaysPromotion) walk.deadlines.allow(BOUNDS_MS.promotion)
       return agents.length === 0 ? 'none runs this version' : refusals.find(Boolean)
     },
   },
