@@ -62,5 +62,7 @@ export const REGRESSIONS = {
     'servers=1 clients=1: restart-servers kill 80; register s1 healthy; wait 20',
   'a restored server at a new address registers its instances again':
     'servers=1 bootstrap=s1 join=all acl: power-off c1; wait 10; rebuild-servers stop 51 restored retry-join',
+  'a stream that opens at the first election after a power cut has the whole state':
+    'seed=34281 clients=1 bootstrap=expect-s1 by=name dc2 leases: stray-server 97 power-cut 1',
   'client agents follow two recoveries from one backup': 'servers=1 clients=1: recover-servers 3 all twice',
 }

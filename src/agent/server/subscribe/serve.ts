@@ -287,7 +287,8 @@ async function catchUp(deps: SubscribeDeps, clientIndex: Index, isStopped: () =>
   await waitFor(() => replica.role().leader !== null || replica.status().lastContact !== null, NO_LEADER)
   let needed = replica.status().commitIndex
   if (clientIndex > needed) needed = Math.min(clientIndex, await endOfLog(deps).catch(() => clientIndex))
-  await waitFor(() => store.applied >= needed, BEHIND)
+  // Just after a restart, the commit index is still that of the snapshot, although a leader is known.
+  await waitFor(() => replica.isCaughtUp() && store.applied >= needed, BEHIND)
 }
 
 /** The leader's last log index. A subscriber's index beyond it is from before a restore or from another cluster. */
