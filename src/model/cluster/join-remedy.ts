@@ -16,7 +16,7 @@ export const FOLLOW_REMEDY =
   'start its servers. If they are lost for good, run consul join with the address of a new server at this agent'
 export const STAYING = "staying with this agent's servers, although its join addresses lead to another cluster"
 export const MOVE_REMEDY =
-  'if the agent should move there, stop it, and delete serf/identity.json and serf/local.snapshot in its data_dir'
+  'if the agent should move there, stop it, and rename serf/identity.json and serf/local.snapshot in its data_dir'
 export const WITHOUT_SERVER = 'it has no live server'
 
 const REMEDIES: readonly [reason: string, remedy: string][] = [
