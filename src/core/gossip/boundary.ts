@@ -100,7 +100,9 @@ export class ClusterBoundary implements Boundary {
       if (slice.full()) yield
       // See `replyToForeign`.
       const isLive = State === NODE_ALIVE || State === NODE_SUSPECT || Incarnation === 0
-      if (!isLive) continue
+      // A peer that knows this name as left returns this node's own entry as a suspicion, whatever its cluster is.
+      const isEcho = State === NODE_SUSPECT && name === this.#options.list.options.name
+      if (!isLive || isEcho) continue
       const tags = this.#tagsOf(name, Meta)
       if (tags.role === 'consul' && tags[CLUSTER_TAG] === this.clusterId) return undefined
       if (clusterOf({ tags }) !== '') identified.push({ name, host, port, tags })

@@ -64,5 +64,7 @@ export const REGRESSIONS = {
     'servers=1 bootstrap=s1 join=all acl: power-off c1; wait 10; rebuild-servers stop 51 restored retry-join',
   'a stream that opens at the first election after a power cut has the whole state':
     'seed=34281 clients=1 bootstrap=expect-s1 by=name dc2 leases: stray-server 97 power-cut 1',
+  'a join by another cluster fails although its server has the name of one that has left':
+    'clients=1 neighbour: wait 5; kill s1; start s1; wait 30; leave s1; wait 120; misjoin s3 inbound',
   'client agents follow two recoveries from one backup': 'servers=1 clients=1: recover-servers 3 all twice',
 }
