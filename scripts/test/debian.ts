@@ -1,4 +1,4 @@
-/** Unpacks Debian packages into a folder, without root and without changing the machine's apt state. */
+/** Downloads or unpacks Debian packages, without root and without changing the machine's apt state. */
 import { execFileSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -11,15 +11,24 @@ const EXEC_OPTIONS = { stdio: 'inherit', timeout: 300_000 } as const
 const indexes = new Map<string | undefined, string>()
 
 /** @param release another release than this machine's, such as `bullseye`; it comes from the same mirror */
-export function unpackDebian(packages: readonly string[], folder: string, release?: string): void {
+export function downloadDebian(packages: readonly string[], folder: string, release?: string): void {
   const index = indexes.get(release) ?? fetchIndex(release)
   // A failure may be due to the index, so the next attempt fetches it again.
   indexes.delete(release)
-  const downloads = mkdtempSync(join(index, 'downloads-'))
-  const options = { ...EXEC_OPTIONS, cwd: downloads }
+  const options = { ...EXEC_OPTIONS, cwd: folder }
   execFileSync('apt-get', ['-c', join(index, 'apt.conf'), '-qq', 'download', ...packages], options)
-  for (const name of readdirSync(downloads)) execFileSync('dpkg-deb', ['--extract', name, folder], options)
   indexes.set(release, index)
+}
+
+export function unpackDebian(packages: readonly string[], folder: string, release?: string): void {
+  const downloads = mkdtempSync(join(tmpdir(), 'proconsul-debs-'))
+  try {
+    downloadDebian(packages, downloads, release)
+    for (const name of readdirSync(downloads))
+      execFileSync('dpkg-deb', ['--extract', join(downloads, name), folder], EXEC_OPTIONS)
+  } finally {
+    rmSync(downloads, { recursive: true })
+  }
 }
 
 /** @returns a folder with the index and its `apt.conf`, which lasts until this process exits */

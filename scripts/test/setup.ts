@@ -21,7 +21,7 @@ import {
 } from '../../test/support/programs.ts'
 import { downloadPackages, PACKAGES as IMAGE_PACKAGES } from '../package/image/debian.ts'
 import { isInstalled, NODE_VERSIONS, PLATFORMS } from '../package/platforms.ts'
-import { unpackDebian } from './debian.ts'
+import { downloadDebian, unpackDebian } from './debian.ts'
 import { ROOT } from './tiers.ts'
 
 interface Recipe {
@@ -96,6 +96,12 @@ const node = (version: string): Recipe => ({
 const RECIPES: Record<Program, Recipe> = {
   // Debian 11 is the last release that has it: 1.8.7.
   consul: debian(['consul'], 'bullseye'),
+  // The same as a package, with the one dependency that a usual system lacks.
+  'consul-deb': {
+    tool: 'apt',
+    contents: ['consul', 'pipexec'],
+    install: (folder, contents) => downloadDebian(contents, folder, 'bullseye'),
+  },
   serf: debian(['serf']),
   prometheus: debian(['prometheus']),
   // Debian's build lacks `consul_sd_configs`.

@@ -11,6 +11,7 @@ export const PROGRAMS = resolve(
 
 export type Program =
   | 'consul'
+  | 'consul-deb'
   | 'serf'
   | 'prometheus'
   | 'prometheus-consul'
