@@ -3,15 +3,23 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import { BUILD_DATE, CONSUL_API_VERSION } from '../../src/agent/config/version.ts'
-import { fishScript } from '../../src/cli/completion/install.ts'
-import { manualPages } from '../man.ts'
 import { type Contents, debianArchive } from './debian/archive.ts'
 import { librariesOf } from './elf.ts'
-import { licences } from './licences.ts'
-import { MANIFEST, type Platform, ROOT } from './platforms.ts'
+import {
+  AUTHORS,
+  completions,
+  DETAILS,
+  documentation,
+  SUMMARY,
+  scriptOf,
+  serviceFiles,
+  source,
+  VERSION,
+} from './linux/description.ts'
+import { type Platform, ROOT } from './platforms.ts'
 
-const AUTHORS = "Proconsul's authors"
-const COMMAND = '/usr/bin/consul'
+const SCRIPTS = ['config', 'preinst', 'postinst', 'prerm', 'postrm']
+const NEEDRESTART = '/etc/needrestart/conf.d/consul.conf'
 /**
  * The Debian package of each shared library. Only libc needs a version constraint: any system that can read the archive
  * has new enough versions of the others.
@@ -23,57 +31,46 @@ const PACKAGES: readonly [RegExp, string][] = [
   [/^libatomic\.so/, 'libatomic1'],
 ]
 
-const debianFile = (name: string) => readFileSync(join(import.meta.dirname, 'debian', name), 'utf8')
-
 export async function deb({ name }: Platform, program: string, folder: string): Promise<string> {
   const architecture = name.replace('linux_', '')
-  // Debian marks a prerelease with a tilde, where npm uses a hyphen.
-  const version = MANIFEST.version.replace('-', '~')
   const executable = readFileSync(program)
   const files: Contents = {
-    [COMMAND]: executable,
-    '/usr/sbin/proconsul-take-over': debianFile('proconsul-take-over'),
-    '/usr/lib/systemd/system/consul.service': debianFile('consul.service'),
-    '/usr/share/proconsul/consul.service': debianFile('consul.service'),
-    '/usr/share/proconsul/consul.hcl': debianFile('consul.hcl'),
-    '/etc/needrestart/conf.d/consul.conf': debianFile('needrestart.conf'),
-    '/usr/share/bash-completion/completions/consul': `complete -C ${COMMAND} consul\n`,
-    '/usr/share/zsh/vendor-completions/_consul': debianFile('completion.zsh'),
-    '/usr/share/fish/vendor_completions.d/consul.fish': fishScript(COMMAND),
-    '/usr/share/doc/proconsul/copyright': await licences(),
-    '/usr/share/doc/proconsul/changelog.gz': gzipSync(changes(version)),
-    '/usr/share/doc/proconsul/examples/hardening.conf': debianFile('hardening.conf'),
+    ...serviceFiles(executable),
+    ...(await documentation()),
+    '/usr/share/doc/proconsul/changelog.gz': gzipSync(changes(VERSION)),
   }
-  for (const [page, text] of Object.entries(await manualPages(MANIFEST.version))) {
-    files[`/usr/share/man/man1/${page}.gz`] = gzipSync(text)
-  }
-  files['/usr/share/man/man8/proconsul-take-over.8.gz'] = gzipSync(debianFile('proconsul-take-over.8'))
-  const [summary, details] = MANIFEST.description.split(/: (?=a )/)
-  const archive = debianArchive({
+  const Depends = ['passwd', ...packagesOf(librariesOf(executable))].join(', ')
+  const file = `proconsul_${VERSION}_${architecture}.deb`
+  writeFileSync(join(folder, file), debianPackageOf(files, { Architecture: architecture, Depends }))
+  return file
+}
+
+/** @returns a package of these files, with the real scripts and relations */
+export function debianPackageOf(contents: Contents, fields: Record<string, string> = {}): Buffer {
+  const files = { ...contents, ...completions('vendor-completions'), [NEEDRESTART]: source('debian/needrestart.conf') }
+  const scripts = SCRIPTS.map((name) => [name, scriptOf(files, source('debian/dpkg.sh'), source(`debian/${name}`))])
+  return debianArchive({
     fields: {
       Package: 'proconsul',
-      Version: version,
-      Architecture: architecture,
+      Version: VERSION,
+      Architecture: 'all',
       Maintainer: AUTHORS,
-      Depends: ['passwd', ...packagesOf(librariesOf(executable))].join(', '),
       Provides: `consul (= ${CONSUL_API_VERSION})`,
       Conflicts: 'consul',
       Replaces: 'consul',
       Section: 'net',
       Priority: 'optional',
-      Description: `${summary}\n Proconsul is ${details}.`,
+      ...fields,
+      Description: `${SUMMARY}\n ${DETAILS}`,
     },
     files,
     control: {
-      postinst: debianFile('postinst'),
-      prerm: debianFile('prerm'),
-      postrm: debianFile('postrm'),
+      ...Object.fromEntries(scripts),
+      // apt runs `config` only if the package has this file.
+      templates: '',
       triggers: 'interest-noawait /etc/consul.d\n',
     },
   })
-  const file = `proconsul_${version}_${architecture}.deb`
-  writeFileSync(join(folder, file), archive)
-  return file
 }
 
 /** The newest changelog section, in Debian's format (deb-changelog(5)). */

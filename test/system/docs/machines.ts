@@ -9,7 +9,8 @@ import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { debianArchive } from '../../../scripts/package/debian/archive.ts'
+import { debianPackageOf } from '../../../scripts/package/deb.ts'
+import { serviceFiles } from '../../../scripts/package/linux/description.ts'
 import { CONSUL, ROOT } from '../../support/process.ts'
 import { PROGRAMS } from '../../support/programs.ts'
 
@@ -165,23 +166,5 @@ const WORKSTATION_TOOLS = {
  */
 export function debianPackage(): Buffer {
   if (process.env.PROCONSUL_DEB) return readFileSync(process.env.PROCONSUL_DEB)
-  const packaged = (name: string) => readFileSync(join(ROOT, 'scripts/package/debian', name), 'utf8')
-  return debianArchive({
-    fields: {
-      Package: 'proconsul',
-      Version: '0',
-      Architecture: 'all',
-      Maintainer: 'Nobody',
-      Description: 'Proconsul',
-      Conflicts: 'consul',
-      Replaces: 'consul',
-    },
-    files: {
-      '/usr/bin/consul': `#!/bin/sh\nexec '${CONSUL}' "$@"\n`,
-      '/usr/sbin/proconsul-take-over': packaged('proconsul-take-over'),
-      '/usr/lib/systemd/system/consul.service': packaged('consul.service'),
-      '/usr/share/proconsul/consul.hcl': packaged('consul.hcl'),
-    },
-    control: { postinst: packaged('postinst'), prerm: packaged('prerm') },
-  })
+  return debianPackageOf(serviceFiles(`#!/bin/sh\nexec '${CONSUL}' "$@"\n`), { Version: '0' })
 }

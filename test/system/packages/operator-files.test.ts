@@ -5,26 +5,22 @@
 import assert from 'node:assert/strict'
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { debianArchive } from '../../../scripts/package/debian/archive.ts'
+import { debianPackageOf } from '../../../scripts/package/deb.ts'
+import { serviceFiles, source } from '../../../scripts/package/linux/description.ts'
 import { namespace } from './isolated-root.ts'
 
-const source = (name: string) =>
-  readFileSync(join(import.meta.dirname, '../../../scripts/package/debian', name), 'utf8')
+/** As much of the take-over as the scripts use: Consul has run if its database is newer than the settings. */
+const FIND = `#!/bin/sh
+db=/opt/consul/raft/raft.db
+[ -e $db ] && ! [ /etc/default/proconsul -nt $db ] && echo /opt/consul
+`
 
 const packageOf = (Version: string) =>
-  debianArchive({
-    fields: { Package: 'proconsul', Version, Architecture: 'all', Maintainer: 'Nobody', Description: 'Scripts' },
-    files: {
-      '/usr/sbin/proconsul-take-over': source('proconsul-take-over'),
-      '/usr/share/proconsul/consul.service': source('consul.service'),
-      '/usr/share/proconsul/consul.hcl': source('consul.hcl'),
-    },
-    control: { postinst: source('postinst'), prerm: source('prerm'), postrm: source('postrm') },
-  })
+  debianPackageOf({ ...serviceFiles('#!/bin/sh\n'), '/usr/sbin/proconsul-take-over': FIND }, { Version })
 
 const INSTALL = 'dpkg --install /mnt/1.deb'
 const UPGRADE = 'dpkg --install /mnt/2.deb'
@@ -70,7 +66,7 @@ inIsolatedRoot('a plain installation gets the packaged configuration, which a pu
 
 inIsolatedRoot('a linked directory without configuration gets the packaged one', (sh) => {
   sh(`mkdir /srv/config; ln -s /srv/config /etc/consul.d; ${INSTALL}`)
-  assert.equal(sh('cat /srv/config/consul.hcl'), source('consul.hcl').trim())
+  assert.equal(sh('cat /srv/config/consul.hcl'), source('debian/consul.hcl').trim())
 })
 
 inIsolatedRoot('the mount point of a volume that is not mounted stays, and stays empty', (sh) => {
