@@ -1,5 +1,6 @@
 /** The target platforms, and the source of their Node.js binaries. */
 import { execFileSync } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 
@@ -33,6 +34,11 @@ export const NODE_VERSIONS: Record<string, string> = JSON.parse(
   readFileSync(join(ROOT, 'scripts/runtime/package.json'), 'utf8'),
 ).optionalDependencies
 
+/** The hashes of the lock file, with which `npm ci` checks the one package that it installs. */
+export const LOCKED: Record<string, { version?: string; integrity?: string }> = JSON.parse(
+  readFileSync(join(ROOT, 'package-lock.json'), 'utf8'),
+).packages
+
 const installed = ({ node }: Platform) => join(ROOT, 'node_modules', node)
 export const isInstalled = (platform: Platform) => existsSync(installed(platform))
 
@@ -48,6 +54,17 @@ export function nodeOf(platform: Platform, work: string): string {
   mkdirSync(folder)
   const options = { cwd: folder, encoding: 'utf8' } as const
   const archive = execFileSync('npm', ['pack', '--silent', `${platform.node}@${version}`], options).trim()
+  checkDownload(platform, readFileSync(join(folder, archive)))
   execFileSync('tar', ['-xzf', archive, `package/${program.replaceAll('\\', '/')}`], options)
   return join(folder, 'package', program)
+}
+
+function checkDownload({ node }: Platform, archive: Buffer): void {
+  const { version, integrity } = LOCKED[`node_modules/${node}`] ?? {}
+  const name = `${node}@${NODE_VERSIONS[node]}`
+  if (version !== NODE_VERSIONS[node] || integrity === undefined)
+    throw new Error(`package-lock.json has no hash of ${name}: run npm install`)
+  const found = `sha512-${createHash('sha512').update(archive).digest('base64')}`
+  if (found !== integrity)
+    throw new Error(`the download of ${name} has the hash ${found}, but package-lock.json pins ${integrity}`)
 }
