@@ -1,8 +1,8 @@
 /**
  * `npm run package`: builds the self-contained executable into packages/, with the licences of everything in it and
  * SHA-256 sums. Without arguments it builds the zip file for this platform. Arguments select platforms (`linux_arm64`)
- * and package kinds (`zip`, `deb`, `image`); `--all` builds every kind for every platform. `--out=FOLDER` writes to
- * that folder instead of packages/.
+ * and package kinds (`zip`, `deb`, `rpm`, `image`); `--all` builds every kind for every platform. `--out=FOLDER` writes
+ * to that folder instead of packages/.
  */
 import { mkdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'

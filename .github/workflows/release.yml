@@ -14,6 +14,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - run: apt-get update && apt-get install -y --no-install-recommends rpm
       - run: npm ci
       - run: npm run release -- --tag="$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4

@@ -3,10 +3,11 @@ import { deb } from './deb.ts'
 import { lacksDebian } from './image/debian.ts'
 import { image } from './image.ts'
 import type { Platform } from './platforms.ts'
+import { lacksRpmbuild, rpm } from './rpm.ts'
 import { zip } from './zip.ts'
 
 export interface Kind {
-  name: 'zip' | 'deb' | 'image'
+  name: 'zip' | 'deb' | 'rpm' | 'image'
   isFor(platform: Platform): boolean
   /** @returns an error message if this machine lacks a tool needed for the format */
   lacks?(): string | undefined
@@ -22,6 +23,7 @@ const isLinux = ({ name }: Platform) => name.startsWith('linux_')
 export const KINDS: readonly Kind[] = [
   { name: 'zip', isFor: () => true, pack: zip },
   { name: 'deb', isFor: isLinux, pack: deb },
+  { name: 'rpm', isFor: isLinux, lacks: lacksRpmbuild, pack: rpm },
   { name: 'image', isFor: isLinux, lacks: lacksDebian, pack: image },
 ]
 

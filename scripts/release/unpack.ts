@@ -29,6 +29,9 @@ export function unpack(
     case 'deb':
       execFileSync('dpkg-deb', ['--extract', archive, folder])
       return installed
+    case 'rpm':
+      execFileSync('sh', ['-c', 'rpm2archive - <"$0" | tar -xz --no-same-owner', archive], { cwd: folder })
+      return installed
     case 'image': {
       untar(archive)
       const [{ Layers }]: [{ Layers: string[] }] = JSON.parse(readFileSync(join(folder, 'manifest.json'), 'utf8'))

@@ -41,11 +41,13 @@ export function debianArchive({ fields, files, control }: Package): Buffer {
 
 const lines = (texts: readonly string[]) => texts.map((text) => `${text}\n`).join('')
 
+export const modeOf = (content: string | Buffer) =>
+  /^(#!|\x7fELF)/.test(content.toString('latin1', 0, 4)) ? 0o755 : 0o644
+
 function members(files: Contents): Member[] {
-  const each = Object.entries(files).map(([path, content]): Member => {
-    const isProgram = /^(#!|\x7fELF)/.test(content.toString('latin1', 0, 4))
-    return { path: `.${path}`, content, mode: isProgram ? 0o755 : 0o644 }
-  })
+  const each = Object.entries(files).map(
+    ([path, content]): Member => ({ path: `.${path}`, content, mode: modeOf(content) }),
+  )
   return withFolders(new Map(each.map((member) => [member.path, member])))
 }
 
