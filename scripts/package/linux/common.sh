@@ -10,6 +10,8 @@ unit=/usr/lib/systemd/system/consul.service
 pin=proconsul-keep-consul.conf
 take_over=proconsul-take-over.conf
 tab=$(printf '\t')
+newline='
+'
 
 # A dangling symbolic link counts too: it may lead to a volume that is not mounted.
 exists() { [ -e "$1" ] || [ -L "$1" ]; }

@@ -14,7 +14,6 @@ preserve() {
   save_command
   save_links /etc/consul.d /opt/consul /var/lib/consul /etc/consul.d/*
   save_files $state/files /etc/consul.d/*.hcl /etc/consul.d/*.json /etc/consul.d/*.env /etc/default/consul
-  # shellcheck disable=SC2086
   save_files $state/replaced $shared_paths
   # `systemctl disable` deletes these: the enablement, aliases, and the link of a linked unit.
   find /etc/systemd/system/ -lname '*/consul.service' -printf '%p\t%l\n' >>$state/links 2>/dev/null || true
@@ -35,7 +34,11 @@ save_files() {
 }
 
 # A package manager deletes a symbolic link that stands in for one of the package's directories.
-save_links() { find "$@" -maxdepth 0 -type l -printf '%p\t%l\n' >>$state/links 2>/dev/null || true; }
+# The agent's user may create links in /etc/consul.d, and must not be able to add a line of its own to the list.
+save_links() {
+  find "$@" -maxdepth 0 -type l ! -name "*$newline*" ! -lname "*$newline*" -printf '%p\t%l\n' \
+    >>$state/links 2>/dev/null || true
+}
 
 save_command() {
   if exists $command; then
@@ -108,7 +111,10 @@ restore() {
   release_service
 }
 
-is_proconsul() { timeout 60 "$1" version 2>/dev/null </dev/null | grep -q '^Proconsul'; }
+# Not as root, since the agent's user may own the file.
+is_proconsul() {
+  timeout 60 chroot --userspec=65534:65534 / "$1" version 2>/dev/null </dev/null | grep -q '^Proconsul'
+}
 
 pin_service() {
   install -d "/etc/systemd/system/$1.d"
@@ -139,7 +145,7 @@ put_back() {
 
 put_back_files() {
   [ -d "$1" ] || return 0
-  find "$1" -mindepth 1 -printf '/%P\n' | while IFS= read -r path; do
+  find "$1" -mindepth 1 ! -name "*$newline*" -printf '/%P\n' | while IFS= read -r path; do
     if exists "$path"; then
       continue
     elif [ -d "$1$path" ]; then

@@ -89,6 +89,19 @@ inIsolatedRoot('linked settings of a migration stay until Consul has run again, 
   assert.equal(sh('cat /etc/default/proconsul.stale'), 'MINE=1')
 })
 
+inIsolatedRoot("the scripts give the agent's user no rights of root", (sh) => {
+  sh(`mkdir /etc/consul.d; ln -s "$(printf 'a\\n/etc/planted\\tb')" /etc/consul.d/link
+    printf '#!/bin/sh\\ntouch /etc/planted\\n' > /usr/bin/consul; chmod 755 /usr/bin/consul
+    echo ExecStart=/usr/bin/consul agent > /etc/systemd/system/mine.service; ${INSTALL}`)
+  assert.equal(sh('find /etc -name planted; ls /etc/systemd/system/mine.service.d'), 'proconsul-keep-consul.conf')
+})
+
+inIsolatedRoot("a service that ran Proconsul from the zip file gets the package's executable", (sh) => {
+  sh(`printf '#!/bin/sh\\necho Proconsul v0.5.0\\n' > /usr/bin/consul; chmod 755 /usr/bin/consul
+    echo ExecStart=/usr/bin/consul agent > /etc/systemd/system/mine.service; ${INSTALL}`)
+  assert.equal(sh('ls -d /etc/systemd/system/mine.*'), '/etc/systemd/system/mine.service')
+})
+
 function inIsolatedRoot(name: string, run: (sh: (script: string) => string) => void): void {
   test(name, async (t: TestContext) => {
     const root = mkdtempSync(join(tmpdir(), 'proconsul-root-'))
