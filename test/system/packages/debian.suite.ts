@@ -18,7 +18,7 @@ import { pickPorts } from '../../support/ports.ts'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 import { namespace } from './isolated-root.ts'
 
-const SERVICE = `unit=/usr/lib/systemd/system/consul.service
+const SERVICE = `unit=/usr/share/proconsul/consul.service
 eval "$(sed -n 's/^Environment=//p' $unit)"
 for file in $(sed -n 's/^EnvironmentFile=-//p' $unit); do
   if [ -e $file ]; then . $file; fi

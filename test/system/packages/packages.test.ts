@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { isInstalled, MANIFEST, NODE_VERSIONS, PLATFORMS } from '../../../scripts/package/platforms.ts'
+import { lacksRpmbuild } from '../../../scripts/package/rpm.ts'
 import type { Sbom } from '../../../scripts/release/sbom.ts'
 import { whyNoContainers } from '../../support/podman.ts'
 import { ROOT } from '../../support/process.ts'
@@ -21,10 +22,11 @@ const PLATFORM = PLATFORMS.find(isInstalled)!
 const PACKAGES = mkdtempSync(join(tmpdir(), 'proconsul-packages-'))
 after(() => rmSync(PACKAGES, { recursive: true }))
 const NO_CONTAINERS = SKIP || whyNoContainers()
+const NO_RPM = SKIP || lacksRpmbuild()
 
 suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
   before(() => {
-    const kinds = ['zip', 'deb', ...(NO_CONTAINERS ? [] : ['image'])]
+    const kinds = ['zip', 'deb', ...(NO_RPM ? [] : ['rpm']), ...(NO_CONTAINERS ? [] : ['image'])]
     const env = { ...process.env, PROCONSUL_IMAGE_PACKAGES: installed('image') }
     execFileSync('npm', ['run', 'release', '--', `--out=${PACKAGES}`, PLATFORM.name, ...kinds], {
       cwd: ROOT,
@@ -45,7 +47,7 @@ suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
     const sbom: Sbom = JSON.parse(readFileSync(join(PACKAGES, `proconsul_${MANIFEST.version}_sbom.cdx.json`), 'utf8'))
     const known = new Set(sbom.components.map((each) => each['bom-ref']))
     assert.equal(known.size, sbom.components.length)
-    for (const file of readdirSync(PACKAGES).filter((name) => /\.(zip|deb|tar)$/.test(name))) {
+    for (const file of readdirSync(PACKAGES).filter((name) => /\.(zip|deb|rpm|tar)$/.test(name))) {
       const { dependsOn } = sbom.dependencies.find(({ ref }) => ref === file)!
       const has = (start: string) => dependsOn.some((ref) => ref.startsWith(start))
       assert.ok(dependsOn.every((ref) => known.has(ref)))
@@ -58,6 +60,20 @@ suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
         assert.ok(has(`pkg:${start}`), `${start} in ${file}`)
       assert.ok(!has('pkg:npm/typescript@'))
       assert.equal(has('pkg:deb/'), file.endsWith('.tar'))
+    }
+  })
+
+  test('the RPM needs nothing that RHEL 8.0 lacks', { skip: NO_RPM }, () => {
+    const file = join(PACKAGES, readdirSync(PACKAGES).find((name) => name.endsWith('.rpm'))!)
+    const query = (...args: string[]) =>
+      execFileSync('rpm', ['--query', '--package', ...args, file], { encoding: 'utf8' })
+    // 8 stands for SHA-256.
+    assert.equal(query('--queryformat=%{PAYLOADCOMPRESSOR} %{FILEDIGESTALGO} %{PAYLOADDIGESTALGO}'), 'gzip 8 8')
+    const required = query('--requires')
+    assert.match(required, /^libatomic\.so\.1/m)
+    for (const [prefix, newest] of Object.entries({ GLIBC_2: 28, 'GLIBCXX_3.4': 25, 'CXXABI_1.3': 11 })) {
+      const versions = [...required.matchAll(new RegExp(`\\(${prefix}\\.(\\d+)`, 'g'))].map((match) => Number(match[1]))
+      assert.ok(versions.length > 0 && versions.every((version) => version <= newest), `${prefix}: ${versions}`)
     }
   })
 
