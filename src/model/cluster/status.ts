@@ -20,6 +20,8 @@ export interface ServerStats {
   Seed?: string | undefined
   /** Proconsul only, after 0.4.0: it claims the turn to restart, or has not recovered from its restart. */
   Restarting?: boolean | undefined
+  /** Proconsul only, after 0.5.0: its own Raft configuration does not have it as a voter. */
+  NonVoter?: boolean | undefined
 }
 
 /** Why connections to a server fail over a certificate: the dialed peer's, or the dialing agent's own. */

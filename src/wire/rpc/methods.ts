@@ -281,6 +281,7 @@ const serverStats = struct<ServerStats>({
   DiskError: sparse(text),
   Seed: sparse(text),
   Restarting: sparse(bool),
+  NonVoter: sparse(bool),
   Condition: optional(serverCondition),
   WatchAges: optional(struct<WatchAges>({ WatchesMs: list(int), StreamsMs: list(int), StreamIndexes: list(int) })),
 })

@@ -153,6 +153,10 @@ export class Condition {
       Condition: this.#condition(status),
     }
     if (this.isRestarting) stats.Restarting = true
+    const isVoter = status.configuration.servers.some(
+      ({ id, suffrage }) => id === this.#deps.id && suffrage === 'voter',
+    )
+    if (!isVoter) stats.NonVoter = true
     const rejection = leader && this.#deps.rejection(leader.address)
     return rejection ? { ...stats, CertificateError: rejectionDetail(rejection, 'follower') } : stats
   }
