@@ -47,11 +47,14 @@ To try it out, with all state in memory:
 
 function loadAgentConfig(io: Io, args: string[], host: Host, given?: Record<string, unknown>, disk?: ConfigDisk) {
   const introToken = io.env.CONSUL_INTRO_TOKEN
+  // Consul ignores this variable, so one unit and one configuration serve both programs (cli/take-over).
+  const dataDir = io.env.PROCONSUL_DATA_DIR
   return loadConfig({
     args,
     hostname: host.hostname(),
     interfaces: host.interfaces(),
     ...(introToken !== undefined && { introToken }),
+    ...(dataDir && { settings: { data_dir: dataDir } }),
     ...(given && { given }),
     ...(disk && { disk }),
   })
