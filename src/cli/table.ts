@@ -62,6 +62,7 @@ const maint = () => import('./commands/maint.ts')
 const members = () => import('./commands/members.ts')
 const migrate = () => import('./commands/migrate.ts')
 const rehearse = () => import('./rehearse/command.ts')
+const takeOver = () => import('./take-over/command.ts')
 const monitor = () => import('./commands/monitor.ts')
 const operator = () => import('./commands/operator.ts')
 const operatorFeature = () => import('./commands/operator-feature.ts')
@@ -221,7 +222,9 @@ export const TABLE: Readonly<Record<string, Entry>> = {
     module: migrate,
   },
   'migrate data': { synopsis: 'Converts a Consul data directory for use by Proconsul', module: migrate },
+  'migrate go-back': { synopsis: 'Returns a systemd service from Proconsul to Consul', module: takeOver },
   'migrate rehearse': { synopsis: "Compares Proconsul's answers with Consul's, on your own data", module: rehearse },
+  'migrate take-over': { synopsis: 'Replaces Consul with Proconsul in a systemd service', module: takeOver },
   monitor: { synopsis: 'Stream logs from a Consul agent', module: monitor },
   notify: { synopsis: 'Show and test the webhooks that receive events', module: history },
   'notify list': { synopsis: 'List the destinations of notifications', module: history },

@@ -99,6 +99,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'base',
     'model',
   ],
+  'cli/take-over': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/servers', 'host', 'base', 'model'],
   'cli/cluster': ['cli', 'client', 'api', 'agent/*', 'core/mesh', 'host', 'base', 'model'],
   /** Validates with the servers' own code, and has no effects. */
   'cli/apply/core': ['cli', 'agent/config', 'serve', 'core/*', 'base', 'model'],
@@ -132,7 +133,15 @@ const MAY_IMPORT: Record<string, string[]> = {
   ],
   'cli/commands/doctor.ts': ['cli', 'cli/doctor', 'client', 'base'],
   /** The command table, which loads commands on demand. */
-  'cli/table.ts': ['cli', 'cli/apply', 'cli/rehearse', 'cli/snapshot-agent', 'cli/commands', 'cli/commands/doctor.ts'],
+  'cli/table.ts': [
+    'cli',
+    'cli/apply',
+    'cli/rehearse',
+    'cli/take-over',
+    'cli/snapshot-agent',
+    'cli/commands',
+    'cli/commands/doctor.ts',
+  ],
   /** The entry point and the loader of the built command. */
   'cli/built': ['cli', 'host', 'base'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],

@@ -18,6 +18,7 @@ export const commands = {
 
     $ consul migrate rehearse
     $ consul migrate check /etc/consul.d
+    $ consul migrate take-over -dry-run
     $ consul migrate data /opt/consul.before /opt/consul`,
   ),
   'migrate check': command({

@@ -1,0 +1,110 @@
+/** `consul migrate take-over` and `go-back`: replace Consul with Proconsul in a systemd service, and the reverse. */
+import { resolve } from 'node:path'
+import { messageOf } from '../../base/message-of.ts'
+import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
+import { isLinux } from '../../host/process/platform/os.ts'
+import { command, fail, type Io } from '../command.ts'
+import { boolFlag, durationFlag, stringFlag } from '../flag-kinds.ts'
+import { CLIENT_FLAGS, type HttpFlagValues } from '../http-flags.ts'
+import type { Session } from './session.ts'
+
+const TIMEOUT_MS: Millis = 120_000
+
+const FLAGS = [
+  ...CLIENT_FLAGS,
+  stringFlag('unit', 'The systemd service. By default, the one in which the agent runs, or else "consul".'),
+  durationFlag(
+    'timeout',
+    'How long to wait until a server can be spared, and then until the agent is healthy.',
+    '2m0s',
+  ),
+] as const
+
+interface FlagValues extends HttpFlagValues {
+  unit?: string | undefined
+  timeout?: number | undefined
+  force?: boolean | undefined
+}
+
+export const commands = {
+  'migrate take-over': command({
+    usage: 'consul migrate take-over [options] [OLD_DATA_DIR [NEW_DATA_DIR]]',
+    about: `Replaces Consul with Proconsul in a systemd service, as the same node and with the same unit and configuration. Run it as root, on one server at a time.
+
+    $ sudo consul migrate take-over -dry-run
+    $ sudo consul migrate take-over
+
+It checks that Proconsul can start there and that the cluster can spare a server, stops Consul without leaving, converts its data into a new directory, /var/lib/proconsul by default, and succeeds once Proconsul is healthy. After a failure Consul runs as before, unless a server has already started Proconsul and may have voted. If the command is interrupted, run it again.
+
+It needs no token, except to transfer the leadership of a server (operator:write).`,
+    flags: [
+      ...FLAGS,
+      boolFlag('dry-run', 'Print the plan and make the checks, but change nothing.'),
+      boolFlag('find', 'Only print the Consul data directory that has to be migrated, or fail if there is none.'),
+      boolFlag('force', 'Go on although the cluster cannot spare the server, or Consul or the trial start has failed.'),
+    ],
+    async run(io, flags, paths) {
+      if (paths.length > 2) return fail(io, `Too many arguments (expected at most 2, got ${paths.length})`)
+      const [oldDir, newDir] = paths.map((path) => resolve(path))
+      if (flags.find) return findData(io, flags.unit, oldDir)
+      return asRoot(io, flags, async (session, unit) => {
+        const { takeOver } = await import('./take-over.ts')
+        return takeOver(session, unit, { oldDir, newDir }, flags['dry-run'] === true)
+      })
+    },
+  }),
+  'migrate go-back': command({
+    usage: 'consul migrate go-back [options]',
+    about: `Returns a systemd service to the Consul that "consul migrate take-over" has replaced. Run it as root. The agent keeps its services, checks, tokens and gossip keys, and Proconsul's data directory is kept.
+
+A server needs -data. With "empty" it is removed from the Raft peers (operator:write) and gets the state from the other servers, so nothing is lost. With "old" it starts on Consul's last data, which loses all later writes: stop all servers, run this on each, and then start them.`,
+    flags: [
+      ...FLAGS,
+      stringFlag('data', 'The data with which a server starts: "empty" or "old".'),
+      boolFlag('force', 'Go on whatever the state of the other servers is.'),
+    ],
+    async run(io, flags, rest) {
+      const { data } = flags
+      if (rest.length > 0) return fail(io, `Too many arguments (expected 0, got ${rest.length})`)
+      if (data !== undefined && data !== 'empty' && data !== 'old') return fail(io, '-data must be "empty" or "old"')
+      return asRoot(io, flags, async (session, unit) => (await import('./go-back.ts')).goBack(session, unit, data))
+    },
+  }),
+}
+
+async function asRoot(
+  io: Io,
+  flags: FlagValues,
+  run: (session: Session, unit: string) => Promise<number>,
+): Promise<number> {
+  if (!isLinux) return fail(io, 'This command is for systemd. Elsewhere, use: consul migrate data')
+  if (process.getuid?.() !== 0) return fail(io, 'Run this as root')
+  const [{ inSession }, { chooseUnit }] = await Promise.all([import('./session.ts'), import('./inspect.ts')])
+  const timeoutMs = flags.timeout === undefined ? TIMEOUT_MS : flags.timeout / NANOS_PER_MS
+  // The command later changes into the agent's working directory.
+  const http = { ...flags }
+  for (const name of ['ca-file', 'ca-path', 'client-cert', 'client-key'] as const)
+    if (flags[name]) http[name] = resolve(flags[name])
+  try {
+    const options = { io, http, timeoutMs, force: flags.force === true }
+    return await inSession(options, (session) => run(session, chooseUnit(flags.unit)))
+  } catch (error) {
+    return fail(io, `Error migrating: ${messageOf(error)}`)
+  }
+}
+
+async function findData(io: Io, unit: string | undefined, oldDir: string | undefined): Promise<number> {
+  const [{ quietHost }, { chooseUnit, inspect }, { awaitsTakeOver }] = await Promise.all([
+    import('./session.ts'),
+    import('./inspect.ts'),
+    import('./plan.ts'),
+  ])
+  try {
+    const facts = await inspect(chooseUnit(unit), { oldDir }, quietHost())
+    if (facts.oldDir === undefined || !awaitsTakeOver(facts)) return 1
+    io.out(facts.oldDir.path)
+    return 0
+  } catch (error) {
+    return fail(io, `Error inspecting the service: ${messageOf(error)}`)
+  }
+}

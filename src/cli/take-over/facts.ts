@@ -1,0 +1,163 @@
+/** What a take-over knows of a machine (inspect.ts), and what it plans to do there (plan.ts). */
+import type { Directive, Environment } from './unit-file.ts'
+
+export interface Request {
+  oldDir?: string | undefined
+  newDir?: string | undefined
+}
+
+export interface Facts {
+  service: Service
+  /** The agents of this machine, in any unit. */
+  agents: readonly RunningAgent[]
+  record: TakeOverRecord | undefined
+  /** When the settings file was last changed, if it exists. */
+  settingsChangedAt: number | undefined
+  /** Undefined if neither the unit nor a running agent shows how the agent is started. */
+  launch: Launch | undefined
+  /** The configuration of `launch`, or why it does not load. */
+  config: AgentSettings | string
+  /** The configuration by the arguments of the running agent, if they are not those of `launch`. */
+  runningConfig: AgentSettings | undefined
+  executable: Executable | undefined
+  /** How to install the program that runs the take-over. */
+  self: { path: string; install: 'link' | 'copy'; version: string }
+  oldDir: OldDirectory | undefined
+  newDir: NewDirectory
+  /** The first port that needs no capability. */
+  unprivilegedPortMin: number
+}
+
+export interface Service {
+  unit: string
+  /** 0 if systemd is not running, as in a chroot. */
+  systemdVersion: number
+  loadState: string
+  isEnabled: boolean
+  mainPid: number
+  /** The running units that stop whenever this one does (`BindsTo`). */
+  boundUnits: string[]
+  /** The section [Service], without the drop-ins of a take-over. */
+  directives: Directive[]
+  /** The unit file and its drop-ins, as `systemctl cat` prints them. */
+  text: string
+}
+
+export interface RunningAgent {
+  pid: number
+  product: 'consul' | 'proconsul'
+  /** "" outside a service. */
+  unit: string
+  /** The arguments after `agent`. */
+  args: string[]
+  env: Environment
+  workingDirectory: string
+  owner: Owner
+  /** The path of its executable, at which another file may be by now. */
+  path: string
+  /** The device and inode of its executable. */
+  fileId: string
+  /** The directory in which it has files open. */
+  dataDir: string | undefined
+  /** Its root directory is not the machine's. */
+  isInContainer: boolean
+  /** It may bind ports below 1024 only by a capability of its executable. */
+  hasFileCapability: boolean
+}
+
+export interface Owner {
+  uid: number
+  gid: number
+}
+
+/** All that an agent's configuration depends on. */
+export type Invocation = Pick<RunningAgent, 'args' | 'env' | 'workingDirectory'>
+
+/** How the service starts the agent. */
+export interface Launch extends Invocation {
+  /** Without links resolved. */
+  executable: string
+  /** Undefined if the unit's user does not exist. */
+  owner: Owner | undefined
+  /** The unit runs a script, which runs the agent. */
+  isWrapped: boolean
+}
+
+export interface AgentSettings {
+  isServer: boolean
+  /** "" in dev mode. */
+  dataDir: string
+  /** The node's name, datacenter, role and address. */
+  identity: string
+  lowestPort: number
+}
+
+export interface Executable {
+  /** Undefined if there is no such file. */
+  fileId: string | undefined
+  /** Undefined unless it is Proconsul. */
+  proconsulVersion: string | undefined
+  /** The file in which an installation or an earlier take-over has saved Consul. */
+  savedFileId: string | undefined
+  /** The package that it belongs to. */
+  package: string | undefined
+}
+
+export interface OldDirectory {
+  path: string
+  realPath: string
+  content: 'server' | 'client' | 'proconsul' | 'nothing'
+  /** The newest change of the files that a running Consul writes. */
+  changedAt: number
+  bytes: number
+  device: number
+}
+
+export interface NewDirectory {
+  path: string
+  content: 'proconsul' | 'other' | 'nothing'
+  freeBytes: number
+  device: number
+}
+
+/** It is stored in the record, so later releases must be able to read it. */
+export interface Plan {
+  unit: string
+  isServer: boolean
+  oldDir: string
+  newDir: string
+  /** The new directory has the data of an earlier take-over. */
+  movesNewDirAside: boolean
+  owner: Owner
+  executable: string
+  /** Undefined if the executable is Proconsul already. */
+  install: { how: 'link' | 'copy'; from: string } | undefined
+  /** Where Consul's executable is saved from. */
+  save: 'file' | 'process' | 'saved' | 'nowhere'
+  consulPid: number | undefined
+  wasEnabled: boolean
+  hasSystemd: boolean
+  isPackagedUnit: boolean
+  dropIn: string
+  /** Other units that run Consul from the same executable, and must go on doing so. */
+  sharingUnits: string[]
+  boundUnits: string[]
+  warnings: string[]
+}
+
+/**
+ * `preparing`: only Consul has run, and everything can be undone. `switched`: Proconsul may have started, and a server
+ * may have voted. `done`: Proconsul has been healthy.
+ */
+export type Phase = 'preparing' | 'switched' | 'done'
+
+export interface TakeOverRecord {
+  phase: Phase
+  plan: Plan
+  /** `OldDirectory.changedAt` of the data that was converted. */
+  convertedChangeAt: number
+  /** The RPC addresses of the servers at that time. */
+  servers: string[]
+  /** The arguments may contain secrets, so only root can read the record. */
+  launch: Invocation
+}

@@ -1,0 +1,114 @@
+/** `consul migrate go-back`: returns a service that was taken over to Consul. It can be run again if it is interrupted. */
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import type { RuntimeConfig } from '../../agent/config/runtime.ts'
+import { messageOf } from '../../base/message-of.ts'
+import { fail } from '../command.ts'
+import { wayBack } from './describe.ts'
+import type { TakeOverRecord } from './facts.ts'
+import * as files from './files.ts'
+import { openHealth } from './health.ts'
+import { configuredPaths, findLaunch, loadAgentConfig } from './launch.ts'
+import { savedExecutable } from './paths.ts'
+import { readRecord, removeRecord } from './record.ts'
+import { productOf, rollBack, startConsul, stopProconsul } from './roll-back.ts'
+import type { Servers } from './servers.ts'
+import { release } from './service.ts'
+import type { Session } from './session.ts'
+import { readService, runProgram } from './systemd.ts'
+import { awaitTurn } from './turn.ts'
+
+/** What a server starts with: nothing, so that it gets the state from the others, or Consul's last data. */
+export type ServerData = 'empty' | 'old'
+
+export async function goBack(session: Session, name: string, data: ServerData | undefined): Promise<number> {
+  const { io } = session
+  const service = await readService(name)
+  const record = readRecord(service.unit)
+  if (record === undefined)
+    return fail(io, `No take-over of ${service.unit} is on record. See: consul help guides/migrate going-back`)
+  const { plan } = record
+  if (record.phase === 'preparing') {
+    await rollBack(session, record)
+    io.out('The interrupted take-over is undone.')
+    return 0
+  }
+  const launch = (await findLaunch(service, undefined)) ?? record.launch
+  const config = loadAgentConfig(launch, session.host)
+  const health = await openHealth(session, config)
+  let staysStopped = false
+  try {
+    // An earlier run may have got as far as starting Consul.
+    if (productOf(plan.unit) !== 'consul') {
+      if (plan.isServer && data === undefined) return fail(io, `A server needs -data.\n${wayBack(plan)}`)
+      await checkConsul(record, configuredPaths(launch).configPaths)
+      if (health.servers !== undefined && data === 'old')
+        staysStopped = await checkAllStopped(session, record, health.servers)
+      if (health.servers !== undefined && data === 'empty') await retire(session, record, config, health.servers)
+      await stopProconsul(session, plan)
+      const raft = join(plan.oldDir, 'raft')
+      if (plan.isServer && data === 'empty' && existsSync(raft)) io.out(`Moved ${raft} to ${files.moveAside(raft)}`)
+    }
+    files.switchToConsul(plan)
+    if (staysStopped) await release(plan)
+    else await startConsul(session, plan, async () => (session.force ? undefined : health.problem()))
+    await removeRecord(plan.unit)
+  } finally {
+    health.close()
+  }
+  io.out(`${plan.unit} is Consul on ${plan.oldDir} again. Proconsul's data in ${plan.newDir} is kept.`)
+  if (staysStopped) io.out(`Once all servers have gone back, start each: systemctl start ${plan.unit}`)
+  return 0
+}
+
+async function checkConsul({ plan }: TakeOverRecord, configPaths: readonly string[]): Promise<void> {
+  const saved = savedExecutable(plan.executable)
+  if (!existsSync(saved)) throw new Error(`Consul's executable is missing: install it as ${saved}`)
+  if (!existsSync(plan.oldDir)) throw new Error(`Consul's data directory ${plan.oldDir} is missing`)
+  // Its other errors may be about settings that the unit passes as flags.
+  const output = await runProgram(saved, ['validate', ...configPaths], plan.owner).catch(messageOf)
+  if (output.includes('invalid config key')) throw new Error(`the configuration has keys that Consul lacks: ${output}`)
+}
+
+/** The addresses of the servers, from the first that responds. */
+async function findServers({ servers: known }: TakeOverRecord, servers: Servers): Promise<[string, string[]] | []> {
+  for (const address of [servers.self, ...known]) {
+    const addresses = await servers.addresses(address).catch(() => [])
+    if (addresses.length > 0) return [address, addresses]
+  }
+  return []
+}
+
+/**
+ * With its old data, this server would have forgotten votes and writes that the others count on.
+ * @returns whether there are other servers
+ */
+async function checkAllStopped(session: Session, record: TakeOverRecord, servers: Servers): Promise<boolean> {
+  const [, addresses = record.servers] = await findServers(record, servers)
+  const others = await servers.others(addresses)
+  const running = others.filter(({ isAlive }) => isAlive).map(({ name }) => name)
+  if (running.length > 0 && !session.force)
+    throw new Error(`other servers are running (${running.join(', ')}): stop all servers first, or use -data=empty`)
+  return others.length > 0
+}
+
+/** Takes the server out of the Raft configuration, so that it comes back as a new one, which has promised nothing. */
+async function retire(
+  session: Session,
+  record: TakeOverRecord,
+  config: RuntimeConfig,
+  servers: Servers,
+): Promise<void> {
+  const [source, addresses] = await findServers(record, servers)
+  if (source === undefined || addresses === undefined) throw new Error('no server responds')
+  if (config.bootstrap || addresses.every((address) => address === servers.self))
+    throw new Error('with empty data this server would found a new cluster: use -data=old, or a snapshot')
+  if (!addresses.includes(servers.self)) return
+  if (source === servers.self && (await servers.problem().catch(messageOf)) === undefined)
+    await awaitTurn(session, servers, addresses)
+  const other = (await servers.others(addresses)).find(({ isAlive }) => isAlive)
+  await servers.removeSelf(other?.name ?? source).catch((error: unknown) => {
+    const needs = 'That needs a leader, and with ACLs a token with operator:write'
+    throw new Error(`failed to remove this server from the Raft peers: ${messageOf(error)}. ${needs}`)
+  })
+}

@@ -1,0 +1,48 @@
+/** Says whether the agent of this machine does its work, in the same way for Consul and for Proconsul. */
+import type { RuntimeConfig } from '../../agent/config/runtime.ts'
+import type { Consul } from '../../api/index.ts'
+import { joinHostPort, socketPath } from '../../base/net/host-port.ts'
+import type { Millis } from '../../base/text/units.ts'
+import { ANY_IPV4, isWildcard } from '../../host/net/wildcard.ts'
+import { ownApi } from '../agent/own-api.ts'
+import { agentClient } from '../client.ts'
+import { Servers } from './servers.ts'
+import type { Session } from './session.ts'
+
+const HTTP_TIMEOUT_MS: Millis = 3_000
+
+export interface Health {
+  /** Undefined on a client agent. */
+  servers: Servers | undefined
+  /** @returns why the agent is not healthy; rejects if it cannot be asked */
+  problem(): Promise<string | undefined>
+  close(): void
+}
+
+export async function openHealth(session: Session, config: RuntimeConfig): Promise<Health> {
+  if (config.server) {
+    const servers = await Servers.open(session.host, config, session.token)
+    return { servers, problem: () => servers.problem(), close: () => servers.close() }
+  }
+  return {
+    servers: undefined,
+    async problem() {
+      // The agent forwards this to a server, and it needs no token.
+      const leader = await apiOf(session, config).status.leader({ signal: AbortSignal.timeout(HTTP_TIMEOUT_MS) })
+      return leader === '' ? 'the cluster has no leader' : undefined
+    },
+    close() {},
+  }
+}
+
+/** The environment may name another agent, so only flags take precedence over the agent's configuration. */
+function apiOf({ io, http }: Session, config: RuntimeConfig): Consul {
+  if (http['http-addr'] !== undefined) return agentClient(http, io, {})
+  const scheme = config.ports.http >= 0 ? 'http' : 'https'
+  const [address] = config.addresses[scheme]
+  if (address === undefined || config.ports[scheme] < 0) throw new Error('it has no HTTP API')
+  const reachable = isWildcard(address) ? (address === ANY_IPV4 ? '127.0.0.1' : '::1') : address
+  const url =
+    socketPath(address) === undefined ? `${scheme}://${joinHostPort(reachable, config.ports[scheme])}` : address
+  return ownApi(url, config, undefined).consul
+}

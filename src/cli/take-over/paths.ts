@@ -1,0 +1,28 @@
+/** The files of a take-over. The package's scripts (scripts/package) know these names too. */
+
+export const DEFAULT_UNIT = 'consul.service'
+/** Has a directory for each unit, with the record of its take-over. */
+export const RECORDS = '/var/lib/proconsul-take-over'
+/** There is one lock for the machine, since its services may share an executable. */
+export const LOCK_FOLDER = '/run/proconsul-take-over'
+/** Where the packages install the executable. */
+export const PACKAGED_EXECUTABLE = '/usr/bin/consul'
+/** The data directories of HashiCorp's and Debian's packages. */
+export const USUAL_DATA_DIRS = ['/opt/consul', '/var/lib/consul']
+
+/** A machine may run several agents, so the paths of other units carry the unit's name. */
+const suffixOf = (unit: string) =>
+  unit === DEFAULT_UNIT ? '' : `-${unit.replace(/\.service$/, '').replaceAll(/[^\w.-]/g, '-')}`
+
+export const defaultDataDir = (unit: string) => `/var/lib/proconsul${suffixOf(unit)}`
+export const settingsFile = (unit: string) => `/etc/default/proconsul${suffixOf(unit)}`
+
+/** Adapts the unit to Proconsul. */
+export const dropInFile = (unit: string) => `/etc/systemd/system/${unit}.d/proconsul-take-over.conf`
+/** Makes the unit run the saved Consul, although its executable is Proconsul. */
+export const pinFile = (unit: string) => `/etc/systemd/system/${unit}.d/proconsul-keep-consul.conf`
+/** Keeps the service down between Consul and Proconsul. */
+export const holdFile = (unit: string) => `/run/systemd/system/${unit}.d/take-over.conf`
+
+export const savedExecutable = (executable: string) => `${executable}.before-proconsul`
+export const stagedExecutable = (executable: string) => `${executable}.proconsul-new`

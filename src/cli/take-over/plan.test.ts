@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict'
+import { suite, test } from 'node:test'
+import type { Facts, Phase, Plan, RunningAgent } from './facts.ts'
+import { awaitsTakeOver, decide } from './plan.ts'
+import { untilSlot } from './turn.ts'
+
+const CONFIG = { isServer: true, dataDir: '/opt/consul', identity: 'the server s1', lowestPort: 8300 }
+const INVOCATION = { args: ['-config-dir=/etc/consul.d'], env: { INVOCATION_ID: '1' }, workingDirectory: '/' }
+const OWNER = { uid: 998, gid: 998 }
+const CONSUL: RunningAgent = {
+  ...INVOCATION,
+  pid: 7,
+  product: 'consul',
+  unit: 'consul.service',
+  owner: OWNER,
+  path: '/usr/local/bin/consul',
+  fileId: 'old',
+  dataDir: '/opt/consul',
+  isInContainer: false,
+  hasFileCapability: false,
+}
+
+/** A running server from Consul's zip file, changed by `edit`. */
+function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
+  const facts: Facts = {
+    service: {
+      unit: 'consul.service',
+      systemdVersion: 252,
+      loadState: 'loaded',
+      isEnabled: true,
+      mainPid: 7,
+      boundUnits: [],
+      directives: [],
+      text: '',
+    },
+    agents: [CONSUL],
+    record: undefined,
+    settingsChangedAt: undefined,
+    launch: { ...INVOCATION, executable: CONSUL.path, owner: OWNER, isWrapped: false },
+    config: CONFIG,
+    runningConfig: undefined,
+    executable: { fileId: 'old', proconsulVersion: undefined, savedFileId: undefined, package: undefined },
+    self: { path: '/usr/bin/consul', install: 'link', version: '1' },
+    oldDir: { path: '/opt/consul', realPath: '/opt/consul', content: 'server', changedAt: 100, bytes: 1e6, device: 1 },
+    newDir: { path: '/var/lib/proconsul', content: 'nothing', freeBytes: 1e9, device: 1 },
+    unprivilegedPortMin: 1024,
+  }
+  edit(facts)
+  return facts
+}
+
+function planOf(edit?: (facts: Facts) => unknown): Plan {
+  const decision = decide(factsWith(edit))
+  assert.equal(decision.kind, 'take-over', JSON.stringify(decision))
+  return decision.plan
+}
+
+const set = Object.assign
+const agent = (change: Partial<RunningAgent>) => (facts: Facts) => set(facts, { agents: [{ ...CONSUL, ...change }] })
+const directive = (key: string, value: string) => (facts: Facts) => facts.service.directives.push([key, value])
+
+suite('a take-over is refused', () => {
+  const cases: [RegExp, (facts: Facts) => unknown][] = [
+    [/no unit consul.service/, (facts) => set(facts.service, { loadState: 'not-found' })],
+    [/masked/, (facts) => set(facts.service, { loadState: 'masked' })],
+    [/MemoryDenyWriteExecute/, directive('MemoryDenyWriteExecute', 'true')],
+    [/DynamicUser/, directive('DynamicUser', 'yes')],
+    [/RootDirectory/, directive('RootDirectory', '/srv/jail')],
+    [/start Consul first/, (facts) => set(facts, { launch: undefined, agents: [], config: 'unknown' })],
+    [/cannot load.*invalid key/, (facts) => set(facts, { config: 'invalid key' })],
+    [/in a container/, agent({ isInContainer: true })],
+    [/another environment/, agent({ env: {} })],
+    [/uses \/srv\/data, not/, agent({ dataDir: '/srv/data' })],
+    [/not the agent of/, agent({ unit: '' })],
+    [/already runs Proconsul/, agent({ product: 'proconsul' })],
+    [/is the server s2, but/, (facts) => set(facts, { runningConfig: { ...CONFIG, identity: 'the server s2' } })],
+    [/data of a server, but/, (facts) => set(facts, { config: { ...CONFIG, isServer: false } })],
+    [/not empty/, (facts) => set(facts.newDir, { content: 'other' })],
+    [/1 MB free/, (facts) => set(facts.newDir, { freeBytes: 1e6 })],
+    [/directly inside/, (facts) => set(facts.newDir, { path: '/opt/consul' })],
+    [/Proconsul 0, and this/, (facts) => set(facts.executable ?? {}, { proconsulVersion: '0' })],
+  ]
+  for (const [reason, edit] of cases) {
+    test(reason.source, () => {
+      const decision = decide(factsWith(edit))
+      assert.match(decision.kind === 'refuse' ? decision.reasons.join() : decision.kind, reason)
+    })
+  }
+})
+
+test('the executable that is saved is the one that runs', () => {
+  const installed = (savedFileId?: string) => (facts: Facts) =>
+    set(facts.executable ?? {}, { fileId: 'new', proconsulVersion: '1', savedFileId })
+  assert.equal(planOf().save, 'file')
+  assert.equal(planOf(agent({ fileId: 'deleted' })).save, 'process')
+  assert.equal(planOf(installed('old')).save, 'saved')
+  assert.equal(planOf(installed('older')).save, 'process')
+  assert.equal(planOf((facts) => installed()(set(facts, { agents: [] }))).save, 'nowhere')
+  assert.equal(planOf(installed()).install, undefined)
+})
+
+test('the drop-in has only what the unit needs', () => {
+  assert.doesNotMatch(planOf().dropIn, /ReadWritePaths|AmbientCapabilities/)
+  assert.match(planOf(directive('ProtectSystem', 'strict')).dropIn, /^ReadWritePaths=-\/var\/lib\/proconsul$/m)
+  assert.match(planOf(agent({ hasFileCapability: true })).dropIn, /AmbientCapabilities/)
+  assert.match(planOf((facts) => set(facts, { config: { ...CONFIG, lowestPort: 53 } })).dropIn, /AmbientCapabilities/)
+  assert.match(planOf().dropIn, /RestartKillSignal/)
+  assert.doesNotMatch(planOf(agent({ pid: 8 })).dropIn, /RestartKillSignal/)
+  assert.doesNotMatch(planOf((facts) => set(facts.service, { systemdVersion: 239 })).dropIn, /RestartKillSignal/)
+})
+
+test('another agent with the same executable stays Consul', () => {
+  const other = { ...CONSUL, pid: 8, unit: 'other.service', dataDir: '/srv/other' }
+  assert.deepEqual(planOf((facts) => set(facts, { agents: [CONSUL, other] })).sharingUnits, ['other.service'])
+})
+
+suite('data is converted again only if Consul has run since', () => {
+  const cases: [phase: Phase | undefined, convertedAt: number, runs: RunningAgent['product'] | undefined, string][] = [
+    ['preparing', 0, undefined, 'clean-up'],
+    ['switched', 100, undefined, 'resume'],
+    ['switched', 100, 'proconsul', 'resume'],
+    ['switched', 50, 'proconsul', 'resume'],
+    ['switched', 50, undefined, 'take-over'],
+    ['switched', 100, 'consul', 'take-over'],
+    ['done', 100, undefined, 'refuse'],
+    ['done', 50, 'proconsul', 'refuse'],
+    ['done', 50, undefined, 'take-over'],
+    [undefined, 101, undefined, 'refuse'],
+    [undefined, 50, undefined, 'take-over'],
+  ]
+  for (const [phase, convertedAt, product, expected] of cases) {
+    test(`${phase ?? 'no record'}, converted at ${convertedAt}, ${product ?? 'nothing'} runs: ${expected}`, () => {
+      const facts = factsWith()
+      facts.agents = product === undefined ? [] : [{ ...CONSUL, product }]
+      if (phase === undefined) facts.settingsChangedAt = convertedAt
+      else facts.record = { phase, plan: planOf(), convertedChangeAt: convertedAt, servers: [], launch: INVOCATION }
+      assert.equal(decide(facts).kind, expected)
+      assert.equal(awaitsTakeOver(facts), expected === 'take-over' || expected === 'clean-up')
+    })
+  }
+})
+
+test('the slots of different servers are at least 5 s apart', () => {
+  for (const now of [0, 1, 4_999, 14_999, 1_798_941_600_123]) {
+    const starts = [0, 1, 2].map((place) => untilSlot(now, place, 3)).sort((a, b) => a - b)
+    assert.deepEqual(starts, [starts[0], (starts[0] ?? 0) + 5_000, (starts[0] ?? 0) + 10_000])
+    assert.ok((starts[0] ?? 0) < 5_000)
+  }
+})

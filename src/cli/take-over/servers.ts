@@ -1,0 +1,108 @@
+/**
+ * Asks the servers about themselves on their RPC port, with the certificate of this machine's server. That works with
+ * Consul and Proconsul alike, and needs no ACL token.
+ */
+import type { RuntimeConfig } from '../../agent/config/runtime.ts'
+import { withGrpcMethods } from '../../agent/network/rpc/grpc-calls.ts'
+import { makePool, type Pool } from '../../agent/network/rpc/pool.ts'
+import { peersHost } from '../../agent/network/tls/dial.ts'
+import { openTls } from '../../agent/network/tls/tls.ts'
+import { joinHostPort } from '../../base/net/host-port.ts'
+import type { Millis } from '../../base/text/units.ts'
+import { isCurrent, type OtherServer, turnObstacle } from '../../core/servers/restart-turn.ts'
+import type { Host } from '../../host/host.ts'
+import type { ServerStats } from '../../model/cluster/status.ts'
+import type { Args, Method, Reply } from '../../model/rpc.ts'
+
+const READ_TIMEOUT_MS: Millis = 2_000
+const WRITE_TIMEOUT_MS: Millis = 15_000
+
+export class Servers {
+  /** The RPC address of this machine's server. */
+  readonly self: string
+  readonly #pool: Pool
+  readonly #credentials: { Datacenter: string; Token: string }
+
+  static async open(host: Host, config: RuntimeConfig, token: string | undefined): Promise<Servers> {
+    const { datacenter, bindAddr } = config
+    const dialer = peersHost({ host, tls: await openTls(config), datacenter, bindAddr })
+    return new Servers(withGrpcMethods(makePool(dialer), dialer), config, token)
+  }
+
+  private constructor(pool: Pool, { advertiseAddr, ports, datacenter }: RuntimeConfig, token: string | undefined) {
+    this.self = joinHostPort(advertiseAddr, ports.server)
+    this.#pool = pool
+    this.#credentials = { Datacenter: datacenter, Token: token ?? '' }
+  }
+
+  close(): void {
+    this.#pool.stop()
+  }
+
+  #call<M extends Method>(address: string, method: M, args: Args<M>, timeoutMs = READ_TIMEOUT_MS): Promise<Reply<M>> {
+    return this.#pool.call(address, method, args, { timeoutMs, signal: AbortSignal.timeout(WRITE_TIMEOUT_MS) })
+  }
+
+  /** The servers of the Raft configuration, as the server at that address knows it. */
+  addresses(at = this.self): Promise<string[]> {
+    return this.#call(at, 'Status.Peers', {})
+  }
+
+  stats(address = this.self): Promise<ServerStats> {
+    return this.#call(address, 'Status.RaftStats', {})
+  }
+
+  async leads(): Promise<boolean> {
+    return (await this.#call(this.self, 'Status.Leader', {})) === this.self
+  }
+
+  /** Only Proconsul says in its stats that it does not vote. For Consul's servers, that takes `operator:read`. */
+  async #nonVoters(): Promise<string[]> {
+    const args = { ...this.#credentials, AllowStale: true }
+    const reply = await this.#call(this.self, 'Operator.RaftGetConfiguration', args).catch(() => undefined)
+    return (reply?.Servers ?? []).filter(({ Voter }) => !Voter).map(({ Address }) => Address)
+  }
+
+  async others(addresses: readonly string[]): Promise<OtherServer[]> {
+    const nonVoters = this.#nonVoters()
+    const inspect = async (name: string): Promise<OtherServer> => {
+      const stats = await this.stats(name).catch(() => 'error' as const)
+      const isVoter = !(await nonVoters).includes(name) && (stats === 'error' || !stats.NonVoter)
+      return { name, stats, isVoter, isAlive: stats !== 'error' }
+    }
+    return Promise.all(addresses.filter((address) => address !== this.self).map(inspect))
+  }
+
+  /** @returns why the cluster cannot spare this server now */
+  async obstacle(addresses: readonly string[]): Promise<string | undefined> {
+    const { LastIndex: lastIndex, NonVoter } = await this.stats()
+    return turnObstacle({ isVoter: !NonVoter, lastIndex }, await this.others(addresses))
+  }
+
+  /** @returns why this server is not yet one that the cluster can count on */
+  async problem(): Promise<string | undefined> {
+    const stats = await this.stats()
+    if (stats.DiskError) return `it cannot write its log: ${stats.DiskError}`
+    if (stats.Condition?.KnownLeader === false) return 'it knows no leader'
+    if (!isCurrent(stats) || stats.LastIndex === 0) return 'it is catching up with the leader'
+    const isNonVoter = stats.Condition ? stats.NonVoter : (await this.#nonVoters()).includes(this.self)
+    return isNonVoter ? 'it is not a voter yet' : undefined
+  }
+
+  /** Whether so many servers are down that there can be no leader. */
+  async lackQuorum(): Promise<boolean> {
+    const addresses = await this.addresses()
+    const running = (await this.others(addresses)).filter(({ isAlive }) => isAlive).length + 1
+    return running <= addresses.length / 2
+  }
+
+  async transferLeadership(): Promise<void> {
+    await this.#call(this.self, 'Operator.TransferLeader', { ...this.#credentials, ID: '' }, WRITE_TIMEOUT_MS)
+  }
+
+  /** Removes this server from the Raft configuration. */
+  async removeSelf(at: string): Promise<void> {
+    const args = { ...this.#credentials, Address: this.self, ID: '' }
+    await this.#call(at, 'Operator.RaftRemovePeerByAddress', args, WRITE_TIMEOUT_MS)
+  }
+}

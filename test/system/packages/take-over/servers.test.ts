@@ -1,0 +1,3 @@
+import { layouts } from './layouts.suite.ts'
+
+layouts('server')
