@@ -185,6 +185,8 @@ const RECIPES: Record<Program, Recipe> = {
       rmSync(work, { recursive: true })
     },
   },
+  // Runs only inside test/system/packages/docker-machine.ts.
+  docker: debian(['docker.io', 'containerd', 'runc', 'tini', 'libdevmapper1.02.1', 'libseccomp2']),
   // Node.js for Windows, in the last major version that runs under Debian 12's Wine.
   'node-windows': {
     tool: 'npm',

@@ -30,6 +30,7 @@ export type Program =
   | 'go-newest'
   | 'h2spec'
   | 'image'
+  | 'docker'
   | 'node-windows'
   | 'node-oldest'
   | 'node-fallback'
