@@ -77,9 +77,8 @@ export class Federation {
   async #fetch(datacenter: string): Promise<Grant> {
     const { config, host, tls, pools, enrollment, signal } = this.#server
     const known = wanServers(pools, enrollment.own.current.WANServers).filter((each) => each.Datacenter === datacenter)
-    const shuffled = shuffle(known, host.random)
     const isPrimary = datacenter === config.primaryDatacenter
-    const addresses = isPrimary ? this.#targets.rpcAddresses(shuffled, signal) : shuffled.map(({ RPC }) => RPC)
+    const addresses = this.#targets.rpcAddresses(shuffle(known, host.random), isPrimary, signal)
     const calls = { host, tls, datacenter, bindAddr: config.bindAddr, signal }
     const request = await enrollment.own.request()
     const problems: string[] = []

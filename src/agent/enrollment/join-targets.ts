@@ -1,5 +1,6 @@
-/** The configured join addresses of a pool as a way to its servers, for an agent that cannot gossip with them. */
+/** Names and configured join addresses as ways to the servers of a pool, for an agent that cannot gossip with them. */
 import { joinHostPort, splitHostPort } from '../../base/net/host-port.ts'
+import type { Millis } from '../../base/text/units.ts'
 import type { Address, Host } from '../../host/host.ts'
 import type { ServerAddresses } from '../../model/cluster/enrollment.ts'
 import { isDiscovery } from '../config/blocks/auto-join.ts'
@@ -7,6 +8,9 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 import { type DiscoverDeps, discover } from '../network/discover/discover.ts'
 import { resolveJoin } from '../network/gossip/addresses.ts'
 import type { PoolName } from '../network/gossip/pool.ts'
+
+/** A node name need not be a host name, so a silent resolver must not hold up the next attempt for long. */
+const NODE_LOOKUP_MS: Millis = 5_000
 
 export interface JoinTargetsDeps {
   config: Pick<RuntimeConfig, 'gossip' | 'ports'>
@@ -46,12 +50,30 @@ export class JoinTargets {
     return [...ports].map((port) => joinHostPort(host, port))
   }
 
-  /** Yields those of the known servers, and then the likely ones of the targets. */
-  async *rpcAddresses(known: readonly ServerAddresses[], signal: AbortSignal): AsyncGenerator<string> {
+  /**
+   * Yields the RPC addresses behind the servers' node names, which by default are their host names. That finds a server
+   * at a new address although no join address names it, as none does on the first server of a cluster.
+   */
+  async *byNodeName(servers: readonly ServerAddresses[]): AsyncGenerator<string> {
+    const lookups = servers.map(({ Node, RPC }) => {
+      // In the WAN pool, a name ends with the datacenter.
+      const name = this.#pool === 'wan' ? Node.replace(/\.[^.]*$/, '') : Node
+      return resolveJoin(this.#deps.host, name, splitHostPort(RPC).port, NODE_LOOKUP_MS)
+    })
+    for (const lookup of lookups) yield* (await lookup).at.map(({ host, port }) => joinHostPort(host, port))
+  }
+
+  /**
+   * Yields those of the known servers, the likely ones of the targets, and those behind the servers' names.
+   * @param isTarget whether the join addresses are meant to lead to these servers
+   */
+  async *rpcAddresses(known: readonly ServerAddresses[], isTarget: boolean, signal: AbortSignal) {
     const seen = new Set(known.map(({ RPC }) => RPC))
+    const isNew = (address: string) => !seen.has(address) && seen.add(address)
     yield* seen
-    for await (const target of this.gossipAddresses(signal))
-      yield* this.rpcAddressesAt(target, known).filter((address) => !seen.has(address) && seen.add(address))
+    for await (const target of isTarget ? this.gossipAddresses(signal) : [])
+      yield* this.rpcAddressesAt(target, known).filter(isNew)
+    for await (const address of this.byNodeName(known)) if (isNew(address)) yield address
   }
 
   async *#resolve(addresses: readonly string[]): AsyncGenerator<Address> {

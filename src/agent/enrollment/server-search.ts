@@ -1,6 +1,7 @@
 /**
  * Every way in which an enrolled agent finds the servers of its datacenter, the cheapest first: gossip, its own state,
- * the join addresses, and other agents. None of them is trusted, since each call verifies the server's certificate.
+ * the join addresses, the servers' node names, and other agents. None of them is trusted, since each call verifies the
+ * server's certificate.
  */
 import { joinHostPort } from '../../base/net/host-port.ts'
 import { shuffle } from '../../base/random.ts'
@@ -77,9 +78,13 @@ export class ServerSearch {
       targets.push(target)
       yield* this.#targets.rpcAddressesAt(target, known)
     }
+    const { config, host } = this.#deps
+    for await (const address of this.#targets.byNodeName(known.filter(({ Node }) => Node !== config.nodeName))) {
+      if (this.#gossip?.isConnected()) return
+      yield address
+    }
     // An agent that gossips with others already knows what they know.
     if (signal.aborted || (this.#gossip?.pools.lan.serf.roster.upCount ?? 0) > 1) return
-    const { config, host } = this.#deps
     if (host.now() >= this.#askPeersAt) {
       this.#askPeersAt = host.now() + config.gossip.lan.join.retryIntervalMs
       // Gossip reports a keyring or a snapshot that cannot be read.
