@@ -3,7 +3,7 @@
  * can reach the server port can call them, so nothing is written or queued before a secret has been checked.
  */
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
-import { splitHostPort } from '../../base/net/host-port.ts'
+import { joinHostPort, splitHostPort } from '../../base/net/host-port.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { counted, isCounted, nameRefusal, type StoredJoinToken, tokenRefusal } from '../../core/enrollment/admission.ts'
 import type { Address } from '../../host/host.ts'
@@ -38,14 +38,27 @@ export class NodeHandlers {
     this.#grants = grants
   }
 
-  readonly describe: Handlers['Enrollment.Describe'] = ({ Wanted }) => {
+  readonly describe: Handlers['Enrollment.Describe'] = ({ Wanted }, context = {}) => {
     const { config, host, pools, enrollment } = this.#server
     const { Roots, FormerRoots } = enrollment.own.current.Trust
     const Domain = config.dns.domain.replace(/\.$/, '')
     const others = Wanted && Wanted !== config.datacenter ? wanServers(pools) : []
     const Referrals = others.flatMap(({ Datacenter, RPC }) => (Datacenter === Wanted ? RPC : []))
-    const { datacenter: Datacenter, primaryDatacenter: PrimaryDatacenter } = config
-    return { Datacenter, PrimaryDatacenter, Domain, Roots: [...Roots, ...FormerRoots], Time: host.date(), Referrals }
+    const advertised = (address: string, gossipPort: number) => ({
+      RPC: joinHostPort(address, config.ports.server),
+      Gossip: joinHostPort(address, gossipPort),
+    })
+    return {
+      Datacenter: config.datacenter,
+      PrimaryDatacenter: config.primaryDatacenter,
+      Domain,
+      Roots: [...Roots, ...FormerRoots],
+      Time: host.date(),
+      Referrals,
+      LAN: advertised(config.advertiseAddr, config.ports.serfLan),
+      WAN: pools.wan === undefined ? null : advertised(config.advertiseAddrWan, config.ports.serfWan),
+      From: remoteOf(context).host,
+    }
   }
 
   readonly refresh: Handlers['Enrollment.Refresh'] = (request, context = {}) => {

@@ -50,33 +50,36 @@ function callsOf(host: Host, verified?: { ca: string; name: string }): CallDeps 
 
 class OtherCluster extends Error {}
 
-export interface VerifiedCluster extends Pick<ClusterDescription, 'Datacenter' | 'PrimaryDatacenter' | 'Domain'> {
+/** The server responds, but the agent could not work with it. */
+export class UnusableServer extends Error {}
+
+export interface VerifiedCluster extends Omit<ClusterDescription, 'Roots' | 'Time' | 'Referrals'> {
   calls: CallDeps
   /** The server that `calls` is for. */
   address: string
+  /** That of the server that was contacted first, which may have referred to this one. */
+  contactedDatacenter: string
 }
 
 /** A server of another datacenter than the one that stores the token names the right ones. */
-async function findIssuer(host: Host, first: string, Wanted = ''): Promise<ClusterDescription & { address: string }> {
+async function findIssuer(host: Host, first: string, Wanted = '') {
   const describe = async (address: string) => ({
     ...(await callServer(callsOf(host), address, 'Enrollment.Describe', { Wanted })),
     address,
   })
   const found = await describe(first)
-  if (Wanted === '' || found.Datacenter === Wanted) return found
+  const contactedDatacenter = found.Datacenter
+  if (Wanted === '' || found.Datacenter === Wanted) return { ...found, contactedDatacenter }
   const [referral] = shuffle(found.Referrals, host.random)
   if (referral === undefined)
     throw new ConnectionLost(`it knows no server of ${Wanted}, which has the join token`, false)
-  return describe(referral)
+  return { ...(await describe(referral)), contactedDatacenter }
 }
 
 /** @throws Error if the server belongs to another cluster, or if the clocks differ */
 export async function verifyCluster(host: Host, first: string, token: JoinTokenParts): Promise<VerifiedCluster> {
-  const { Datacenter, PrimaryDatacenter, Domain, Roots, Time, address } = await findIssuer(
-    host,
-    first,
-    token.datacenters?.issuer,
-  )
+  const { Roots, Time, Referrals, ...issuer } = await findIssuer(host, first, token.datacenters?.issuer)
+  const { Datacenter, Domain, address } = issuer
   const ca = Roots.find((each) => attempt(() => fingerprintOf(each)) === token.caFingerprint)
   if (ca === undefined) {
     throw new OtherCluster(
@@ -90,13 +93,7 @@ export async function verifyCluster(host: Host, first: string, token: JoinTokenP
     throw new Error(`clock skew: this machine is ${skew} ${direction} the server at ${address}. Synchronize the clocks`)
   }
   // The certificate confirms the datacenter and the domain, which came over the unverified connection.
-  return {
-    Datacenter,
-    PrimaryDatacenter,
-    Domain,
-    address,
-    calls: callsOf(host, { ca, name: serverSni(Datacenter, Domain) }),
-  }
+  return { ...issuer, calls: callsOf(host, { ca, name: serverSni(Datacenter, Domain) }) }
 }
 
 /**
@@ -114,8 +111,12 @@ export async function withAnyServer<T>(
     if (!reasons.has(reason)) waiting(reason)
     reasons.add(reason)
   }
+  let unusable: UnusableServer | undefined
   do {
     const strangers: OtherCluster[] = []
+    // A server that is shutting down is unusable too, so that counts only when it happens again.
+    const wasUnusable = unusable !== undefined
+    unusable = undefined
     let hasCandidate = false
     for (const server of servers) {
       const { at, problem } = await resolveJoin(host, server, RPC_PORT)
@@ -125,6 +126,10 @@ export async function withAnyServer<T>(
         try {
           return await work(address)
         } catch (error) {
+          if (error instanceof UnusableServer) {
+            unusable = error
+            continue
+          }
           if (error instanceof OtherCluster) strangers.push(error)
           else if (isTemporary(error)) hasCandidate = true
           else throw error
@@ -132,9 +137,11 @@ export async function withAnyServer<T>(
         }
       }
     }
-    if (!hasCandidate && strangers[0] !== undefined) throw strangers[0]
+    if (unusable !== undefined && wasUnusable) throw unusable
+    if (unusable === undefined && !hasCandidate && strangers[0] !== undefined) throw strangers[0]
     await sleep(host, RETRY_MS)
   } while (host.now() < deadline)
+  if (unusable !== undefined) throw unusable
   throw new Error(
     `no server has admitted this machine in time. Check that one runs, and that its RPC port (${RPC_PORT} by default) is open`,
   )

@@ -6,20 +6,23 @@ import { joinThrough, ownAddresses } from '../../agent/enrollment/servers.ts'
 import { splitHostPort } from '../../base/net/host-port.ts'
 import { textOfFile } from '../../base/text/file-text.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND } from '../../base/text/units.ts'
-import type { Grant, NodeClaim } from '../../model/cluster/enrollment.ts'
+import type { Host } from '../../host/host.ts'
+import type { Grant, NodeClaim, ServerAddresses } from '../../model/cluster/enrollment.ts'
 import { command, fail, type Io } from '../command.ts'
 import { durationFlag, stringFlag } from '../flag-kinds.ts'
 import { readStdin, readTextFile } from '../input.ts'
 import { bootstrapKey } from './config-risks.ts'
 import { RPC_PORT, type VerifiedCluster, verifyCluster, withAnyServer } from './contact.ts'
+import { joinAddresses } from './join-addresses.ts'
 import { MACHINE_FLAGS, type Machine } from './machine.ts'
+import { Reachability } from './reachability.ts'
 import { reportFiles, setUpMachine } from './setup.ts'
 
 export const join = command({
   usage: 'consul cluster join [options] ADDRESS...',
-  about: `Sets up this machine as a member of a secured cluster. ADDRESS is a server, with its RPC port if that is not ${RPC_PORT}. The join token, from consul cluster token create, decides whether the machine becomes a server or a client agent, and of which datacenter.
+  about: `Sets up this machine as a member of a secured cluster. ADDRESS is a server, with its RPC port if that is not ${RPC_PORT}. A DNS name is kept, so that the agent follows it to a new address. The join token, from consul cluster token create, decides whether the machine becomes a server or a client agent, and of which datacenter.
 
-The command verifies the server with the CA that the token names, and writes configuration and PEM files. It overwrites none, does not start the agent, and can be repeated after a failure without using up the token.`,
+The command verifies the server with the CA that the token names, checks that the servers can be reached at the addresses that they advertise, and writes configuration and PEM files. It overwrites none, does not start the agent, and can be repeated after a failure without using up the token.`,
   flags: [
     ...MACHINE_FLAGS,
     durationFlag('timeout', 'How long to keep trying while no server responds or there is no leader.', '1m0s'),
@@ -49,22 +52,29 @@ The command verifies the server with the CA that the token names, and writes con
       if (token.datacenters !== undefined && token.role === 'server') requireTokenReplication(machine)
       const claim = await machine.claim(token.role, earlier)
       const waiting = (reason: string) => io.err(`==> Waiting for a server: ${reason}`)
-      const grant = await withAnyServer({ host, servers, timeoutMs }, waiting, async (address) =>
-        requestGrant(machine, await verifyCluster(host, address, token), claim, token),
+      const { grant, cluster, warnings } = await withAnyServer({ host, servers, timeoutMs }, waiting, async (address) =>
+        requestGrant(host, machine, await verifyCluster(host, address, token), claim, token),
       )
-      addServers(machine, grant, claim.Node, token)
-      addPrimary(machine, grant)
+      const addressesOf: AddressesOf = (datacenter, members) =>
+        joinAddresses(host, servers, members, datacenter === cluster.contactedDatacenter)
+      await addServers(machine, grant, claim, addressesOf)
+      await addPrimary(machine, grant, addressesOf)
       const state = await stateOf(machine, claim, grant)
-      reportFiles(io, await machine.write(state))
+      const written = await machine.write(state)
+      reportFiles(io, { ...written, warnings: [...written.warnings, ...warnings] })
       if (state.Permit && machine.config().bootstrapExpect > 1)
         io.err(
           `==> Warning: ${machine.existing.quote('bootstrap_expect')}, so the datacenter waits for that many servers.`,
         )
-      io.out(`==> Joined as the ${token.role} ${claim.Node}.`)
+      const unchecked = machine.isInAgentNetwork ? '' : ' Whether its agent can reach the servers has not been checked.'
+      io.out(`==> ${unchecked ? 'Set up' : 'Joined'} as the ${token.role} ${claim.Node}.${unchecked}`)
       return []
     })
   },
 })
+
+/** Makes the join addresses for servers of a datacenter. */
+type AddressesOf = (datacenter: string, servers: ServerAddresses[]) => Promise<string[]>
 
 function requireNoOtherCluster(machine: Machine): void {
   const { existing } = machine
@@ -86,11 +96,12 @@ function requireTokenReplication(machine: Machine): void {
 }
 
 async function requestGrant(
+  host: Host,
   machine: Machine,
   cluster: VerifiedCluster,
   claim: NodeClaim,
   token: JoinTokenParts,
-): Promise<Grant> {
+): Promise<{ grant: Grant; cluster: VerifiedCluster; warnings: string[] }> {
   const { Datacenter, PrimaryDatacenter, Domain, calls, address } = cluster
   const Home = token.datacenters?.home ?? Datacenter
   // A server of 0.4.0 names no primary, since it is in it.
@@ -103,9 +114,12 @@ async function requestGrant(
       `${machine.existing.quote('ports.serf_wan')}, but this server must join the WAN: remove that setting`,
     )
   const request = { ...claim, Home, Addresses: ownAddresses(config), TokenID: token.id, TokenSecret: token.secret }
+  const reachability = machine.isInAgentNetwork ? new Reachability(host, config, cluster) : undefined
+  const ofResponder = (await reachability?.checkResponder()) ?? []
   const grant = await joinThrough(calls, address, request)
+  const ofOthers = (await reachability?.checkGrant(grant, claim.Node)) ?? []
   if (Domain !== 'consul') machine.suggest({ domain: Domain })
-  return grant
+  return { grant, cluster, warnings: [...ofResponder, ...ofOthers] }
 }
 
 async function stateOf(machine: Machine, claim: NodeClaim, grant: Grant): Promise<NodeState> {
@@ -116,12 +130,13 @@ async function stateOf(machine: Machine, claim: NodeClaim, grant: Grant): Promis
   return { ...state, ...Ledger, WANServers, VoucherScope, Permit: isFounder ? await createPermit(machine.folder) : '' }
 }
 
-function addPrimary(machine: Machine, { PrimaryDatacenter, WANServers }: Grant): void {
+async function addPrimary(machine: Machine, { PrimaryDatacenter, WANServers }: Grant, addressesOf: AddressesOf) {
   const { datacenter, server, connect } = machine.config()
   if (PrimaryDatacenter === '' || PrimaryDatacenter === datacenter) return
   machine.require({ primary_datacenter: PrimaryDatacenter })
-  const addresses = WANServers.flatMap(({ Datacenter, Gossip }) => (Datacenter === PrimaryDatacenter ? Gossip : []))
-  if (server && connect.gatewayFederation === undefined) machine.suggest({ retry_join_wan: addresses })
+  if (!server || connect.gatewayFederation !== undefined) return
+  const primaries = WANServers.filter(({ Datacenter }) => Datacenter === PrimaryDatacenter)
+  machine.suggest({ retry_join_wan: await addressesOf(PrimaryDatacenter, primaries) })
 }
 
 function readToken(io: Io, file: string | undefined): JoinTokenParts {
@@ -145,11 +160,11 @@ function isOfCluster({ Trust }: NodeState, { caFingerprint }: JoinTokenParts): b
   return [...Trust.Roots, ...Trust.FormerRoots].some((root) => fingerprintOf(root) === caFingerprint)
 }
 
-function addServers(machine: Machine, { LANKeys, Servers }: Grant, node: string, { role }: JoinTokenParts): void {
-  const others = Servers.filter(({ Node }) => Node !== node)
+async function addServers(machine: Machine, { LANKeys, Servers }: Grant, claim: NodeClaim, addressesOf: AddressesOf) {
+  const others = Servers.filter(({ Node }) => Node !== claim.Node)
   if (machine.existing.get('encrypt') !== LANKeys[0]) machine.replace({ encrypt: LANKeys[0]! })
-  machine.suggest({ retry_join: others.map(({ Gossip }) => Gossip) })
+  machine.suggest({ retry_join: await addressesOf(machine.config().datacenter, others) })
   // auto_encrypt contacts the hosts of retry_join on this port.
   const port = others[0] === undefined ? RPC_PORT : splitHostPort(others[0].RPC).port
-  if (role === 'client' && port !== RPC_PORT) machine.suggest({ 'ports.server': port })
+  if (claim.Role === 'client' && port !== RPC_PORT) machine.suggest({ 'ports.server': port })
 }

@@ -24,7 +24,7 @@ import { certificatesIn } from '../../host/x509/der.ts'
 import { parseCertificate } from '../../host/x509/parse.ts'
 import { type NodeClaim, type NodeRole, nodeNameProblem } from '../../model/cluster/enrollment.ts'
 import type { Io } from '../command.ts'
-import { stringFlag, stringsFlag } from '../flag-kinds.ts'
+import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import {
   CONSUL_FILE,
   ConfigDirectory,
@@ -43,11 +43,13 @@ import {
   serverListeners,
   VAULT_DIRS,
 } from './config-text.ts'
+import { checkOwnAddresses } from './own-address.ts'
 
 const FOLDER = 'cluster'
 const CREDENTIAL_FILE = 'credential'
 const GOSSIP_KEY_BYTES = 32
 const SYSTEM_CONFIG_DIR = '/etc/consul.d'
+const IMAGE_CONFIG_DIR = '/consul/config'
 /** A new certificate only has to last until the agent starts, which replaces it if `certificate_ttl` differs. */
 const CERTIFICATE_TTL_MS = 90 * 86_400_000
 
@@ -62,8 +64,12 @@ export const MACHINE_FLAGS = [
     "A DNS name or IP address under which clients reach this server's HTTPS port, besides its node name and its address. May be repeated.",
   ),
   stringFlag(
+    'advertise',
+    "The IP address at which other agents reach this one. It need not be the machine's own: for a container with published ports, it is the host's. Defaults to the address of -bind.",
+  ),
+  stringFlag(
     'bind',
-    'The IP address for cluster traffic. Needed if the machine has several private addresses, or none.',
+    'The IP address of this machine on which the agent listens for cluster traffic. This or -advertise is needed if the machine has several private addresses, or none.',
   ),
   CONFIG_DIR_FLAG,
   stringFlag(
@@ -74,14 +80,20 @@ export const MACHINE_FLAGS = [
     'node',
     'The name of this node. Defaults to that in the existing configuration, and otherwise to the host name.',
   ),
+  boolFlag(
+    'skip-network-check',
+    'Do not check that the agent can listen on its address and reach the servers, because it will run in another network than this command.',
+  ),
 ] as const
 
 export interface MachineFlags {
   'additional-name'?: string[] | undefined
+  advertise?: string | undefined
   bind?: string | undefined
   'config-dir'?: string | undefined
   'data-dir'?: string | undefined
   node?: string | undefined
+  'skip-network-check'?: boolean | undefined
 }
 
 export interface Written {
@@ -112,12 +124,14 @@ export class Machine {
   readonly #ownKeys: Draft = {}
   /** Stand-ins for the PEM files, until those are written. */
   #standIns: PlannedFiles = {}
+  /** Set if this machine lacks the agent's bind address. */
+  #addressWarning: string | undefined
 
   /** @throws ConfigError if the existing configuration cannot be read */
   constructor(host: Host, env: Io['env'], flags: MachineFlags) {
     this.#host = host
     this.#flags = flags
-    const fallback = env.CONSUL_CONFIG_DIR || firstExisting('/consul/config', SYSTEM_CONFIG_DIR)
+    const fallback = env.CONSUL_CONFIG_DIR || firstExisting(IMAGE_CONFIG_DIR, SYSTEM_CONFIG_DIR)
     this.configDir = resolve(flags['config-dir'] || fallback)
     this.existing = new ConfigDirectory(host, this.configDir)
     const data = flags['data-dir']
@@ -126,12 +140,18 @@ export class Machine {
     if (flags.node !== undefined) this.require({ node_name: flags.node })
     else this.suggest({ node_name: host.hostname() })
     if (flags.bind) this.require({ bind_addr: flags.bind })
+    if (flags.advertise) this.require({ advertise_addr: flags.advertise })
     this.#owner = ownerForRoot([join(this.configDir, FOLDER), this.configDir, this.dataDir])
     this.folder = new EnrollmentFolder(join(this.configDir, FOLDER), this.#owner)
   }
 
   get dataDir(): string {
     return this.#setting('data_dir')
+  }
+
+  /** Whether this command sees the network as the agent will. Call it after `claim`. */
+  get isInAgentNetwork(): boolean {
+    return !this.#flags['skip-network-check'] && this.#addressWarning === undefined
   }
 
   /** @throws Error if an existing file has another value */
@@ -229,7 +249,10 @@ export class Machine {
     this.suggest({ encrypt: Buffer.from(this.#host.random.bytes(GOSSIP_KEY_BYTES)).toString('base64') })
     const fresh = { Node, Role, Credential: randomHex(this.#host.random, SECRET_BYTES), Voucher: null }
     this.#addSettingsOf(fresh)
-    this.config()
+    const config = this.config()
+    const isContainer = !this.#flags['config-dir'] && existsSync(IMAGE_CONFIG_DIR)
+    if (!this.#flags['skip-network-check'])
+      this.#addressWarning = await checkOwnAddresses(this.#host, config, isContainer)
     if (earlier !== undefined) return earlier.Claim
     for (const path of [this.configDir, this.folder.path]) {
       const isNew = (await mkdir(path, { recursive: true, mode: 0o755 })) !== undefined
@@ -246,6 +269,7 @@ export class Machine {
     if (certificate) await this.folder.writeCertificate(certificate)
     this.#standIns = {}
     const warnings = [
+      ...(this.#addressWarning === undefined ? [] : [this.#addressWarning]),
       ...risksOf(this.existing, this.config()),
       ...this.#overridden().map((key) => this.#overrideProblem(key)),
     ]

@@ -45,7 +45,8 @@ export async function onMachine(
 }
 
 function hintFor(error: unknown): string | undefined {
-  if (error instanceof ConfigError && error.key === 'bind_addr') return "name this machine's address with -bind"
+  if (error instanceof ConfigError && error.key === 'bind_addr')
+    return "name this machine's address with -bind or -advertise"
   if (codeOf(error) === 'EEXIST')
     return 'another consul cluster command may have run here at the same time. Run this one again'
   const isForbidden = ['EACCES', 'EPERM', 'EROFS'].includes(codeOf(error) ?? '')

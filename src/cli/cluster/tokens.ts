@@ -64,6 +64,7 @@ export const createToken = command({
         `\nThis token admits ${machines} until ${inSeconds(created.ExpiresAt)}. Save it in a file on the machine, and run:\n`,
       )
       io.err(listed(io, `    consul cluster join -token-file=FILE ${servers}`))
+      io.err("\nIf the servers' addresses can change, give their DNS names instead.")
       return 0
     })
   },

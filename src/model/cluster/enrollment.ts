@@ -192,6 +192,10 @@ export interface ClusterDescription {
   Time: WallMs
   /** The RPC addresses of the servers of the datacenter that the request names, if that is another one. */
   Referrals: string[]
+  /** What the server advertises in each pool, and the caller's IP address as it sees it. Empty from 0.5.0. */
+  LAN?: Omit<ServerAddresses, 'Node'> | null
+  WAN?: Omit<ServerAddresses, 'Node'> | null
+  From?: string
 }
 
 export interface JoinToken {

@@ -11,6 +11,7 @@ const voucher = struct<model.Voucher>({ JoinedAt: int, Signature: text })
 
 const ADDRESSES = { Node: text, RPC: text, Gossip: text }
 const addresses = struct<model.ServerAddresses>(ADDRESSES)
+const advertised = struct<Omit<model.ServerAddresses, 'Node'>>({ RPC: text, Gossip: text })
 
 const nodeRecord = struct<model.NodeRecord>({
   Node: text,
@@ -135,6 +136,9 @@ export const ENROLLMENT_CODECS = {
       Roots: texts,
       Time: int,
       Referrals: texts,
+      LAN: pointer(advertised),
+      WAN: pointer(advertised),
+      From: text,
     }),
   },
   'Enrollment.Join': {
