@@ -44,15 +44,17 @@ const isInstalled = (program: string) => spawnSync(program, ['--version']).statu
 export function makePodman(): Podman {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-containers-'))
   const storage = [`--root=${folder}/root`, `--runroot=${folder}/run`, '--log-level=error']
+  // In a network namespace of its own, no option can make podman change this machine's interfaces or firewall.
+  const isolated = ['--net', 'podman', ...storage]
   const env = { CONTAINERS_CONF: join(folder, 'containers.conf') }
-  const podman = (...args: string[]) => runCommand([...storage, ...args], { command: 'podman', env })
+  const podman = (...args: string[]) => runCommand([...isolated, ...args], { command: 'unshare', env })
   let count = 0
 
   function start(options: string[], ...args: string[]): Container {
     const name = `c${++count}`
     const network = options.some((option) => option.startsWith('--network=')) ? [] : ['--network=none']
-    const all = [...storage, 'run', '--rm', '--pull=never', `--name=${name}`, ...network, ...options, IMAGE, ...args]
-    const child = spawn('podman', all, { env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] })
+    const all = [...isolated, 'run', '--rm', '--pull=never', `--name=${name}`, ...network, ...options, IMAGE, ...args]
+    const child = spawn('unshare', all, { env: { ...process.env, ...env }, stdio: ['ignore', 'pipe', 'pipe'] })
     let output = ''
     let check = () => {}
     for (const stream of [child.stdout, child.stderr]) {
