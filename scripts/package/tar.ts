@@ -14,14 +14,21 @@ export interface Member {
   /** Defaults to root. */
   uid?: number
   gid?: number
+  /** A file's capabilities: the value of its extended attribute `security.capability`. */
+  capabilities?: Uint8Array
 }
 
 const RELEASED = Date.parse(BUILD_DATE) / 1000
 
 export function tar(members: Iterable<Member>): Buffer {
   const chunks: Uint8Array[] = []
-  for (const { path, content, link, mode, ...owner } of members) {
+  for (const { path, content, link, mode, capabilities, ...owner } of members) {
     const shared = { ...owner, mtime: RELEASED }
+    if (capabilities !== undefined) {
+      const record = paxRecord('SCHILY.xattr.security.capability', capabilities)
+      const header = tarHeader({ ...shared, name: 'PaxHeader', type: 'pax', size: record.length, mode: 0o644 })
+      chunks.push(header, record, tarPadding(record.length))
+    }
     if (content !== undefined) {
       const bytes = typeof content === 'string' ? Buffer.from(content) : content
       const header = tarHeader({ ...shared, name: path, size: bytes.length, mode: mode ?? 0o644 })
@@ -33,6 +40,13 @@ export function tar(members: Iterable<Member>): Buffer {
     }
   }
   return Buffer.concat([...chunks, TAR_END])
+}
+
+/** A record starts with its length, which includes the digits of that number. */
+function paxRecord(key: string, value: Uint8Array): Buffer {
+  const rest = Buffer.concat([Buffer.from(` ${key}=`), value, Buffer.from('\n')])
+  const digits = String(rest.length + String(rest.length).length).length
+  return Buffer.concat([Buffer.from(String(rest.length + digits)), rest])
 }
 
 /** @returns the members and their parent directories, sorted by path */

@@ -34,14 +34,14 @@ export class TarError extends Error {
   override name = 'TarError'
 }
 
-const TYPES = { file: 0x30, link: 0x32, folder: 0x35 }
 /** Entries whose content describes the next entry, or the whole archive. */
 const EXTENSIONS = { pax: 0x78, paxGlobal: 0x67, gnuLongName: 0x4c }
+const TYPES = { file: 0x30, link: 0x32, folder: 0x35, pax: EXTENSIONS.pax }
 
 export interface TarFile {
   /** ASCII, at most 100 characters, or 255 if a slash allows splitting it into prefix and name. */
   name: string
-  /** Defaults to a regular file. `link` is a symbolic link. */
+  /** Defaults to a regular file. `link` is a symbolic link, and `pax` holds attributes of the next entry. */
   type?: keyof typeof TYPES
   /** The link's target, at most 100 characters. */
   link?: string
