@@ -52,14 +52,15 @@ export async function image({ name }: Platform, program: string, folder: string)
 
 async function programMembers(program: string): Promise<Member[]> {
   const commands = Object.keys(TABLE).filter((command) => !command.includes(' '))
-  const script = readFileSync(join(import.meta.dirname, 'image/docker-entrypoint.sh'), 'utf8')
+  const script = (name: string) => readFileSync(join(import.meta.dirname, 'image', name), 'utf8')
   const files: Member[] = [
     { path: 'usr/bin/consul', content: readFileSync(program), mode: 0o755 },
     {
       path: 'usr/local/bin/docker-entrypoint.sh',
-      content: script.replace('@COMMANDS@', commands.join(' | ')),
+      content: script('docker-entrypoint.sh').replace('@COMMANDS@', commands.join(' | ')),
       mode: 0o755,
     },
+    { path: 'usr/libexec/bitnami-warning.sh', content: script('bitnami-warning.sh'), mode: 0o755 },
     { path: 'usr/share/doc/proconsul/copyright', content: await licences() },
   ]
   return withFolders(new Map(files.map((file) => [file.path, file])))

@@ -5,24 +5,41 @@
  */
 import { execFileSync } from 'node:child_process'
 import { lstatSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
+import { librariesOf } from '../elf.ts'
 import type { Member } from '../tar.ts'
 
-export const PACKAGES = [
+/** Packages that the image has with their dependencies. */
+const WHOLE = [
   // Libraries that Node.js links to.
   ...['libc6', 'libstdc++6', 'libatomic1'],
   // Tools used by the entry point, health checks and users.
-  ...['busybox-static', 'curl', 'jq', 'dumb-init', 'libcap2-bin'],
+  ...['busybox', 'curl', 'jq', 'dumb-init', 'libcap2-bin'],
+  // Debian builds BusyBox with fewer applets and options than Alpine does. These and PARTS fill the gaps.
+  ...['netcat-openbsd', 'wget', 'toybox'],
+  // Libraries of PARTS. The patterns match names that depend on the release.
+  ...['libselinux1', 'libtinfo6', '^libproc(2-|ps)[0-9]+$', '^libtirpc3(t64)?$'],
   // Tools that Consul's image has too. `consul connect redirect-traffic` runs iptables.
-  ...['iptables', 'openssl'],
+  ...['iptables', 'iputils-ping', 'iputils-tracepath', 'openssl'],
   ...['base-files', 'ca-certificates', 'tzdata'],
 ]
+/** Packages of which the image has only these programs and the licence. Their libraries must come with WHOLE. */
+const PARTS: Record<string, string[] | undefined> = {
+  'busybox-static': ['busybox-static'],
+  'libc-bin': ['getconf', 'getent'],
+  lsof: ['lsof'],
+  'net-tools': ['netstat'],
+  procps: ['pgrep', 'pkill', 'pmap', 'pwdx'],
+  psmisc: ['fuser', 'pstree'],
+  'util-linux': ['flock'],
+}
+export const PACKAGES = [...WHOLE, ...Object.keys(PARTS)]
 /** Dependencies that are needed only during installation, or for features that the image does not use. */
 const LEFT_OUT = ['awk', 'debconf', 'libsasl2-modules-db']
 
-/** Files to omit. Of the documentation, only licences are kept. */
+/** Files to omit. Of the documentation, only licences are kept, and the links to another package's. */
 const DROPPED = [
-  /^usr\/share\/(?!ca-certificates|common-licenses|doc\/[^/]+\/copyright$|zoneinfo)/,
+  /^usr\/share\/(?!ca-certificates|common-licenses|doc\/[^/]+(\/copyright)?$|zoneinfo)/,
   /^usr\/share\/zoneinfo\/(posix|right)\//,
   /^usr\/lib\/.*\/(gconv|audit)\//,
   /^etc\/(?!debian_version|os-release|protocols|services|ssl\/openssl\.cnf)/,
@@ -55,16 +72,39 @@ export function debianFiles(architecture: string, work: string): Map<string, Mem
     const archive = join(archives, name)
     const folder = join(work, name.replace(/\.deb$/, ''))
     execFileSync('dpkg-deb', ['--extract', archive, folder])
+    const control = execFileSync('dpkg-deb', ['--field', archive], { encoding: 'utf8' })
+    const owner = /^Package: (\S+)/m.exec(control)![1]!
     for (const path of pathsIn(folder)) {
       const member = memberOf(folder, path)
-      if (!DROPPED.some((pattern) => pattern.test(member.path))) files.set(member.path, member)
+      // Both builds of BusyBox have the same path.
+      if (member.path === 'usr/bin/busybox') member.path = `usr/bin/${owner}`
+      if (isKept(owner, member.path)) files.set(member.path, member)
     }
     // Vulnerability scanners read the package list of an image without dpkg from here.
-    const control = execFileSync('dpkg-deb', ['--field', archive], { encoding: 'utf8' })
-    const path = `var/lib/dpkg/status.d/${/^Package: (\S+)/m.exec(control)![1]}`
+    const path = `var/lib/dpkg/status.d/${owner}`
     files.set(path, { path, content: control })
   }
   return files
+}
+
+function isKept(owner: string, path: string): boolean {
+  const programs = PARTS[owner]
+  if (programs === undefined) return !DROPPED.some((pattern) => pattern.test(path))
+  return path === `usr/share/doc/${owner}/copyright` || programs.some((name) => path === `usr/bin/${name}`)
+}
+
+/** Fails if a program of PARTS cannot run. apt has not resolved its dependencies, which change between releases. */
+export function checkParts(files: Map<string, Member>): void {
+  const present = new Set([...files.keys()].map((path) => basename(path)))
+  for (const [owner, programs] of Object.entries(PARTS)) {
+    for (const name of programs!) {
+      const program = files.get(`usr/bin/${name}`)
+      if (program === undefined) throw new Error(`the image needs ${name} from the Debian package ${owner}`)
+      if (program.link !== undefined || owner === 'busybox-static') continue
+      const missing = [...librariesOf(program.content as Buffer).keys()].find((library) => !present.has(library))
+      if (missing !== undefined) throw new Error(`${name} needs ${missing}, which no package of the image has`)
+    }
+  }
 }
 
 /** @returns the folder with the .deb files */
@@ -85,11 +125,16 @@ export function downloadPackages(architecture: string, work: string): string {
     ...['Debug::NoLocking "true";', 'APT::Sandbox::User "root";', 'APT::Install-Recommends "false";'],
   ]
   writeFileSync(join(work, 'apt.conf'), settings.join('\n'))
+  const archives = join(work, 'archives')
   const apt = (...args: string[]) =>
-    execFileSync('apt-get', ['-c', join(work, 'apt.conf'), '-qq', ...args], { stdio: ['ignore', 'ignore', 'inherit'] })
+    execFileSync('apt-get', ['-c', join(work, 'apt.conf'), '-qq', ...args], {
+      cwd: archives,
+      stdio: ['ignore', 'ignore', 'inherit'],
+    })
   apt('update')
-  apt('install', '--download-only', '--yes', ...PACKAGES)
-  return join(work, 'archives')
+  apt('install', '--download-only', '--yes', ...WHOLE)
+  apt('download', ...Object.keys(PARTS))
+  return archives
 }
 
 /** Does not follow links, as a recursive `readdirSync` does: an absolute one leads to the files of this machine. */

@@ -18,6 +18,16 @@ address_flag() {
   echo "$1=$first"
 }
 
+# Prints the agent's groups with commas: GID, and those that the container was given (`--group-add`, or a pod's
+# `supplementalGroups` and `fsGroup`). The engine also adds those that root has in /etc/group, which are left out.
+agent_groups() {
+  of_root=" 0 $(id -G root 2>/dev/null || true) "
+  printf %s "$1"
+  for group in $(id -G); do
+    case "$of_root$1 " in *" $group "*) ;; *) printf ,%s "$group" ;; esac
+  done
+}
+
 # Converts a Consul server's data directory within its volume. Renaming Consul's `raft` commits the conversion: until
 # then Consul can still start here, and afterwards the next start completes whatever a crash has interrupted.
 migrate_data() {
@@ -45,6 +55,10 @@ migrate_data() {
 data=${CONSUL_DATA_DIR:-/consul/data}
 config=${CONSUL_CONFIG_DIR:-/consul/config}
 mkdir -p "$data" "$config" 2>/dev/null || true
+# A volume that the image of Proconsul 0.5.0 or earlier has initialized is sticky, which breaks linked files.
+if [ "$(stat -c %a:%u:%g /consul/config 2>/dev/null)" = 1777:100:1000 ]; then
+  chmod -t /consul/config 2>/dev/null || true
+fi
 
 case "$1" in
   -h | -help | --help | -v | -version | --version | -autocomplete-*) set -- consul "$@" ;;
@@ -68,6 +82,7 @@ esac
 
 # The Helm chart passes `consul agent` itself, and names the data directory in a file.
 if [ "$1 $2" = 'consul agent' ]; then
+  /usr/libexec/bitnami-warning.sh "$config" "$data" "$@"
   migrate_data
   if [ -f "$data/raft" ]; then set -- "$@" "-data-dir=$data/proconsul"; fi
 fi
@@ -86,7 +101,7 @@ if [ "$1" = consul ] && [ -z "${CONSUL_DISABLE_PERM_MGMT+x}" ] && [ "$(id -u)" =
   case "$uid:$gid" in
     *[!0-9:]*) fail "CONSUL_UID and CONSUL_GID must be numbers, not '$uid' and '$gid'" ;;
   esac
-  capsh_args="--gid=$gid --groups=$gid --uid=$uid"
+  capsh_args="--gid=$gid --groups=$(agent_groups "$gid") --uid=$uid"
   if error=$(capsh $capsh_args --shell=/bin/true -- 2>&1); then
     for dir in "$data" "$config"; do
       # chown fails on read-only mounts, which is harmless.

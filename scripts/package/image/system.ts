@@ -1,8 +1,7 @@
 /** The image's root file system: Debian's files, plus what their installation would have created. */
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { type Member, withFolders } from '../tar.ts'
-import { debianFiles } from './debian.ts'
+import { addCommands } from './commands.ts'
+import { checkParts, debianFiles } from './debian.ts'
 
 /** The same IDs as in Consul's image, because existing volumes and deployments refer to them. */
 export const CONSUL = { uid: 100, gid: 1000 }
@@ -15,21 +14,24 @@ const GROUP = `root:x:0:
 consul:x:${CONSUL.gid}:
 nobody:x:65534:
 `
-const LINKS = { bin: 'usr/bin', sbin: 'usr/bin', 'usr/sbin': 'bin', lib: 'usr/lib', lib64: 'usr/lib64' }
-const IPTABLES = ['iptables', 'ip6tables'].flatMap((name) => [name, `${name}-save`, `${name}-restore`])
+const LINKS = {
+  bin: 'usr/bin',
+  sbin: 'usr/bin',
+  'usr/sbin': 'bin',
+  lib: 'usr/lib',
+  lib64: 'usr/lib64',
+  'var/lock': '../run/lock',
+  'var/run': '../run',
+}
+const EMPTY_FOLDERS = 'dev mnt opt proc run/lock srv sys usr/lib64 var/log var/spool/cron/crontabs'.split(' ')
 const CERTIFICATES = 'usr/share/ca-certificates/'
 
 export function systemMembers(architecture: string, work: string): Member[] {
   const files = debianFiles(architecture, work)
+  checkParts(files)
   const add = (member: Member) => files.set(member.path, member)
   for (const [path, link] of Object.entries(LINKS)) add({ path, link })
-  for (const name of appletsOf(files.get('usr/bin/busybox')!)) {
-    const path = `usr/bin/${name}`
-    if (!files.has(path)) add({ path, link: 'busybox' })
-  }
-  // Debian selects a backend at installation. Consul 1.16's image uses the legacy one; `iptables-nft` is there too.
-  for (const name of IPTABLES) add({ path: `usr/bin/${name}`, link: 'xtables-legacy-multi' })
-  add({ path: 'usr/bin/su-exec', content: readFileSync(join(import.meta.dirname, 'su-exec.sh')), mode: 0o755 })
+  addCommands(files)
   const certificates: string[] = []
   for (const [path, { content }] of files) {
     if (!path.startsWith(CERTIFICATES)) continue
@@ -48,19 +50,11 @@ export function systemMembers(architecture: string, work: string): Member[] {
   add({ path: 'etc/nsswitch.conf', content: 'passwd: files\ngroup: files\nhosts: files dns\n' })
   add({ path: 'root', mode: 0o700 })
   for (const path of ['tmp', 'var/tmp']) add({ path, mode: 0o1777 })
-  for (const path of ['dev', 'proc', 'run', 'sys', 'usr/lib64']) add({ path })
+  for (const path of EMPTY_FOLDERS) add({ path })
   add({ path: 'home/consul', ...CONSUL })
   add({ path: 'consul', ...CONSUL })
-  // Containers can run as any user, and a tmpfs mounted here inherits the mode but not the owner.
-  for (const path of ['consul/config', 'consul/data']) add({ path, mode: 0o1777, ...CONSUL })
+  // Containers can run as any user, and a tmpfs mounted here inherits the mode but not the owner. With the
+  // sticky bit, fs.protected_symlinks and fs.protected_regular would deny the use of another user's links and files.
+  for (const path of ['consul/config', 'consul/data']) add({ path, mode: 0o777, ...CONSUL })
   return withFolders(files)
-}
-
-/** Reads BusyBox's applet names from its binary, which may be for another architecture and so cannot be run. */
-function appletsOf({ content }: Member): string[] {
-  const program = content as Buffer
-  const start = program.indexOf('\0[\0[[\0') + 1
-  const names = program.toString('latin1', start, program.indexOf('\0\0', start)).split('\0')
-  if (!names.includes('sh')) throw new Error('cannot find the applet list in the BusyBox binary')
-  return names
 }

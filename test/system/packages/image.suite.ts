@@ -10,10 +10,13 @@ import { STORED, unpackConsulData } from '../../../src/host/consul-data/consul-d
 import { DEMO_READY } from '../../support/demo.ts'
 import { makeNamespaces, namespacesUnavailable } from '../../support/namespaces.ts'
 import { type Container, makePodman } from '../../support/podman.ts'
+import { imageCommands } from './image-commands.suite.ts'
+import { imageSettings } from './image-settings.suite.ts'
 
 /** @param packages the output directory of `npm run package` */
 export function image(packages: string): void {
-  const { load, start, remove } = makePodman()
+  const podman = makePodman()
+  const { load, start, remove } = podman
   /** Runs a container that is expected to exit on its own. */
   async function outcome(options: string[], ...args: string[]) {
     const container = start(options, ...args)
@@ -22,6 +25,9 @@ export function image(packages: string): void {
 
   before(() => load(packages))
   after(remove)
+
+  imageCommands(podman)
+  imageSettings(podman)
 
   test('without arguments, it runs a working dev server', async () => {
     const agent = start(['--env=CONSUL_ALLOW_PRIVILEGED_PORTS=', '--env=CONSUL_LOCAL_CONFIG={"ports": {"dns": 53}}'])
