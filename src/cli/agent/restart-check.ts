@@ -10,10 +10,11 @@ import { checkStart } from '../../agent/start-check.ts'
 import { systemErrorMessage } from '../../base/errno.ts'
 import { makeLog } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { socketPath } from '../../base/net/host-port.ts'
+import { joinHostPort, socketPath } from '../../base/net/host-port.ts'
 import { makeFolders } from '../../host/disk/folders.ts'
-import type { Host } from '../../host/host.ts'
-import type { KeptListener } from '../../host/net/kept-sockets.ts'
+import type { Address, Host } from '../../host/host.ts'
+import { mayBind } from '../../host/net/bind-permission.ts'
+import { isListenerFor, type KeptListener } from '../../host/net/kept-sockets.ts'
 import { withListenError } from '../../host/net/listen-error.ts'
 import { overlap, withoutCovered } from '../../host/net/wildcard.ts'
 import { nodeHost } from '../../host/node.ts'
@@ -21,6 +22,7 @@ import { checkHandover, HANDOVER_FORMAT } from '../../host/process/handover.ts'
 import { fail, type Io } from '../command.ts'
 import { logFilePath } from './log-file.ts'
 import { makeOutputFolders } from './output-paths.ts'
+import { forbiddenPortError } from './privileged-ports.ts'
 import { CHECK_PASSED, type CheckRequest, identityOf } from './restart-request.ts'
 import { facilityNumber } from './syslog.ts'
 import { makeWatchManager } from './watch-manager.ts'
@@ -87,7 +89,6 @@ async function checkUnixSocket({ http }: RuntimeConfig, host: Host, path: string
   await (await withListenError('unix', { ...at, host: `unix://${path}` }, listening)).close()
 }
 
-/** An agent starts without a gRPC port that it cannot bind, so those are not tried. */
 async function checkListeners(config: RuntimeConfig, host: Host, held: readonly KeptListener[]): Promise<void> {
   const { addresses, ports, gossip, server } = config
   const wanted: [hosts: readonly string[], port: number, hasUdp?: boolean][] = [
@@ -105,6 +106,7 @@ async function checkListeners(config: RuntimeConfig, host: Host, held: readonly 
         await checkUnixSocket(config, host, path)
         continue
       }
+      await checkPermission({ host: address, port }, hasUdp ? ['stream', 'udp'] : ['stream'], held)
       // Where the running agent is in the way, only the address can be tried.
       const isHeld = held.some(({ bound }) => bound.port === port && overlap(bound.host, address))
       const at = { host: address, port: isHeld ? 0 : port }
@@ -117,4 +119,25 @@ async function checkListeners(config: RuntimeConfig, host: Host, held: readonly 
       if (hasUdp) await withListenError('udp', { ...at, port }, host.udp(at, ignore))
     }
   }
+  await checkGrpcListeners(config, held)
+}
+
+/** An agent starts without a gRPC port that it cannot bind, so only the loss of one that it serves is a failure. */
+async function checkGrpcListeners({ addresses, ports }: RuntimeConfig, held: readonly KeptListener[]): Promise<void> {
+  for (const key of ['grpc', 'grpcTls'] as const) {
+    const port = ports[key]
+    if (!held.some(({ bound }) => bound.port === port)) continue
+    const hosts = withoutCovered(addresses[key]).filter((address) => socketPath(address) === undefined)
+    for (const host of hosts) await checkPermission({ host, port }, ['stream'], held)
+  }
+}
+
+/** Like `execve` in the agent, the start of this process has dropped the capabilities of the previous file. */
+async function checkPermission(
+  at: Address,
+  networks: readonly KeptListener['network'][],
+  held: readonly KeptListener[],
+): Promise<void> {
+  const isHandedOver = networks.every((network) => held.some((each) => isListenerFor(each, network, at)))
+  if (!isHandedOver && !(await mayBind(at))) throw forbiddenPortError(joinHostPort(at.host, at.port))
 }

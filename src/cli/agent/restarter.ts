@@ -6,6 +6,7 @@ import type { Drainable } from '../../host/host.ts'
 import { keepListeners } from '../../host/net/kept-sockets.ts'
 import type * as handover from '../../host/process/handover.ts'
 import { findInstalledCommand } from '../../host/process/installed-command.ts'
+import { forbiddenPortWarnings } from './privileged-ports.ts'
 
 /** As the first argument of `consul agent`. A program that cannot take over rejects it as an unknown flag. */
 export const CHECK_FLAG = '-check-restart'
@@ -39,6 +40,10 @@ export class ProcessRestarter implements Restarter {
     const [program, args] = this.#command
     const { requestCheck } = await import('./restart-request.ts')
     await requestCheck(program, [...args, 'agent', CHECK_FLAG, ...this.#argv], this.#config, running, signal)
+  }
+
+  warnings(): Promise<string[]> {
+    return forbiddenPortWarnings()
   }
 
   commit(state: CarriedState): void {

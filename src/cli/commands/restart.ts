@@ -35,9 +35,11 @@ A server restarts only when the cluster can spare it, and servers take turns, so
         const before = await requestRestart(io, consul, flags.force === true, timeoutMs)
         // The usual hints about a silent or missing agent would mislead.
         const unobserved = agentClient(flags, io, {})
-        const { Version, Problem } = await awaitRecovery(unobserved, before, Math.max(timeoutMs, RECOVERY_MS_MIN))
+        const after = await awaitRecovery(unobserved, before, Math.max(timeoutMs, RECOVERY_MS_MIN))
+        const { Version, Problem, Warnings = [] } = after
         const change = Version === before.Version ? '' : ` (before: ${before.Version})`
         io.out(`The agent has restarted, and runs Proconsul ${Version}${change}`)
+        for (const warning of Warnings) io.err(`Warning: ${warning}`)
         return Problem === '' ? 0 : fail(io, `The agent is not healthy: ${Problem}`)
       })
     },

@@ -78,12 +78,15 @@ export function receiveSockets(sockets: KeptSockets): void {
   received = sockets
 }
 
+/** Whether the next program continues with this listener, instead of binding the address. */
+export function isListenerFor(listener: KeptListener, network: KeptListener['network'], at: Address): boolean {
+  return listener.network === network && listener.requested.host === at.host && listener.requested.port === at.port
+}
+
 /** Returns the previous program's listener for this address. If there is none, closes those that are in the way. */
 export function takeListener(network: KeptListener['network'], { host, port }: Address): KeptListener | undefined {
   const { listeners } = received
-  const at = listeners.findIndex(
-    (each) => each.network === network && each.requested.host === host && each.requested.port === port,
-  )
+  const at = listeners.findIndex((each) => isListenerFor(each, network, { host, port }))
   if (at >= 0) return listeners.splice(at, 1)[0]
   const isInTheWay = (each: KeptListener) =>
     each.network === network && port !== 0 && each.bound.port === port && overlap(each.bound.host, host)

@@ -17,6 +17,8 @@ export interface RestartStatus {
   WaitingFor: string
   /** Why the agent is not healthy, or "". */
   Problem: string
+  /** What works only because it was handed over, and would fail at the next start. Absent if there is nothing. */
+  Warnings?: string[]
 }
 
 export interface RestartRequest {

@@ -25,6 +25,8 @@ const CHECK_AGE_MS_MAX: Millis = 5_000
 export interface Restarter {
   /** Rejects with the reason if the installed program could not take over, with its configuration. */
   check(running: { nodeId: string; given: Record<string, unknown> | undefined }, signal: AbortSignal): Promise<void>
+  /** Call after a restart, once all listeners are open. @returns what would fail at the next start */
+  warnings?(): Promise<string[]>
   /** Its own work that a restart would interrupt. */
   work?: Drainable
   /** Keeps the sockets open, and starts the next program with this state once the agent has stopped. */
@@ -60,6 +62,7 @@ export class Restarts {
   readonly #parts: Record<Stage, Drainable[]> = { requests: [], dns: [] }
   #role: RestartRole | undefined
   #attempt: AbortController | undefined
+  #warnings: Promise<string[]> | undefined
   #waitingFor = ''
   #isEnding = false
 
@@ -76,7 +79,13 @@ export class Restarts {
 
   /** Call once the agent has started. */
   enable(role: RestartRole): void {
+    const { host, restarter } = this.#deps
     this.#role = role
+    if (this.#process.Restarts === 0) return
+    this.#warnings = restarter?.warnings?.().then((warnings) => {
+      for (const warning of warnings) host.log.warn(warning)
+      return warnings
+    })
   }
 
   /** Call when the agent begins to leave or to stop, which takes precedence. */
@@ -88,7 +97,9 @@ export class Restarts {
   async status(): Promise<RestartStatus> {
     this.#process.ProcessID ||= uuid(this.#deps.host.random)
     const Problem = this.#role === undefined ? 'it is starting' : ((await this.#role.problem()) ?? '')
-    return { ...this.#process, Version: PROCONSUL_VERSION, WaitingFor: this.#waitingFor, Problem }
+    const Warnings = (await this.#warnings) ?? []
+    const status = { ...this.#process, Version: PROCONSUL_VERSION, WaitingFor: this.#waitingFor, Problem }
+    return Warnings.length === 0 ? status : { ...status, Warnings }
   }
 
   /** Resolves with the status before the restart, when that is certain to follow. */

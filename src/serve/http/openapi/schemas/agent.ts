@@ -152,7 +152,17 @@ export const AGENT_SCHEMAS = {
     CollectionTime: integer,
     Errors: listOrNull(anything),
   }),
-  RestartStatus: object({ Restarts: integer, ProcessID: string, Version: string, WaitingFor: string, Problem: string }),
+  RestartStatus: object(
+    {
+      Restarts: integer,
+      ProcessID: string,
+      Version: string,
+      WaitingFor: string,
+      Problem: string,
+      Warnings: list(string),
+    },
+    ['Warnings'],
+  ),
   AgentVersion: object({ SHA: string, BuildDate: string, HumanVersion: string, FIPS: string }),
   Metrics: object({
     Timestamp: string,
