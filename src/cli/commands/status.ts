@@ -13,7 +13,7 @@ const EXIT_CODES = { passing: 0, unchecked: 1, warning: 2, critical: 2 } as cons
 export const commands = {
   status: command({
     usage: 'consul status [options]',
-    about: `Shows the state of a datacenter on one screen: the leader and the servers, failing services and nodes with the output of their checks, what is in maintenance, the next certificate to expire, and the last backup. It judges them as the web UI's overview does.
+    about: `Shows the state of a datacenter on one screen: the leader and the servers, failing services and nodes with the output of their checks, what is in maintenance, the next certificate to expire, the last backup, and the product and version that the agents run. It judges them as the web UI's overview does.
 
     $ consul status
 

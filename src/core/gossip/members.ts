@@ -4,6 +4,7 @@
  */
 
 import type { Member } from '../../model/cluster/member.ts'
+import { RELEASE_TAG } from '../../model/cluster/release.ts'
 import { FEATURE_LEVEL, FEATURE_TAG, LEASES_TAG, PRIMARY_TAG } from '../../model/features.ts'
 import { LOG_LEVEL, LOG_TAG } from './log-format.ts'
 import type { SerfMember } from './roster.ts'
@@ -14,6 +15,8 @@ export interface MemberIdentity {
   nodeName: string
   nodeId: string
   datacenter: string
+  /** Proconsul's own version. */
+  release?: string
   advertiseAddr: string
   advertiseAddrWan: string
   bootstrap: boolean
@@ -86,6 +89,7 @@ function clientTags(self: MemberIdentity, build: string): Record<string, string>
     dc: self.datacenter,
     id: self.nodeId,
     [FEATURE_TAG]: String(FEATURE_LEVEL),
+    ...(self.release && { [RELEASE_TAG]: self.release }),
     role: 'node',
     // The default segment; `consul members` shows it as "<all>" for servers, "<default>" for clients.
     segment: '',

@@ -11,6 +11,7 @@ import { NO_METRICS } from '../../base/metrics/metrics.ts'
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
+import { RELEASE_TAG } from '../../model/cluster/release.ts'
 import { Affiliation } from './affiliation.ts'
 import { retransmitLimit } from './broadcasts.ts'
 import { Conflicts } from './conflict.ts'
@@ -376,8 +377,16 @@ export class Pool implements Serf, Delegate {
     if (error !== '') this.#out.push({ kind: 'refused', ticket, message: error })
   }
 
+  /** With long datacenter names, the tags that agents act on take precedence over the release. */
+  #encodeTags(tags: Readonly<Record<string, string>>): Uint8Array {
+    const { codec } = this.#options
+    const { [RELEASE_TAG]: _, ...essential } = tags
+    const whole = codec.encodeTags(tags)
+    return whole.length <= META_BYTES_MAX ? whole : codec.encodeTags(essential)
+  }
+
   #setTags(ticket: number, tags: Record<string, string>): void {
-    const size = this.#options.codec.encodeTags(tags).length
+    const size = this.#encodeTags(tags).length
     if (size > META_BYTES_MAX) {
       const message = `Encoded length of tags exceeds limit of ${META_BYTES_MAX} bytes`
       this.#out.push({ kind: 'refused', ticket, message })
@@ -392,7 +401,7 @@ export class Pool implements Serf, Delegate {
   // ---- memberlist's delegate
 
   meta(): Uint8Array {
-    return this.#options.codec.encodeTags(this.#affiliation.withClusterTag(this.#tags))
+    return this.#encodeTags(this.#affiliation.withClusterTag(this.#tags))
   }
 
   get boundary(): Boundary {

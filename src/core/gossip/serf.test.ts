@@ -185,6 +185,14 @@ suite('serf', () => {
     assert.ok(all[0]!.effects.some((effect) => effect.kind === 'refused' && effect.ticket === 99))
   })
 
+  test('the tag with the release is dropped if the others need its room', () => {
+    const { sim, all } = pool(2)
+    const essential = { dc: 'x'.repeat(495) }
+    sim.inject(all[0]!, { kind: 'set-tags', ticket: sim.ticket(), tags: { ...essential, proconsul_v: '0.5.0' } })
+    sim.run(5000)
+    assert.deepEqual(all[1]!.serf.member('n0')!.tags, essential)
+  })
+
   test('user events reach each member once, and not those that join later', () => {
     const { sim, all } = pool(10)
     for (const name of ['one', 'two']) {

@@ -127,6 +127,7 @@ test("status shows a failing check's output as text, in colour only on a termina
     /^Leader +s1\nServers +1 of 1 healthy.*\nServices +1 failing\n +db, 0 of 1 passing; on c1.*full Leader/,
   )
   assert.ok(!piped.out.includes('\u001b'))
+  assert.match(piped.out, /^Versions +Proconsul [\d.]+ on 1 server and 1 client agent$/m)
   const { out } = await run(['status'], { env: envOf(), isTerminal: true })
   assert.deepEqual([out.includes('\u001b[31m1 failing'), out.includes('\u001b[2J')], [true, false])
   const plain = await run(['status'], { env: { ...envOf(), NO_COLOR: '1' }, isTerminal: true })
@@ -134,8 +135,8 @@ test("status shows a failing check's output as text, in colour only on a termina
 })
 
 test('status does not call a datacenter healthy that the token cannot see', async () => {
-  const { code, Status } = await json<Status>('status', [], envOf(''))
-  assert.deepEqual([code, Status], [1, 'unchecked'])
+  const { code, Status, Versions } = await json<Status>('status', [], envOf(''))
+  assert.deepEqual([code, Status, Versions], [1, 'unchecked', undefined])
   assert.match((await run(['status'], { env: envOf(randomUUID()) })).err, /ACL not found/)
 })
 

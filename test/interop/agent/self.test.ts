@@ -36,6 +36,7 @@ suite('agent self-description', { skip }, () => {
     const {
       proconsul: _,
       proconsul_ft: __,
+      proconsul_v: _release,
       proconsul_cluster: _cluster,
       proconsul_data: _data,
       ...Tags

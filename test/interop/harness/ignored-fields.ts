@@ -28,7 +28,10 @@ export const IGNORED_FIELDS: readonly IgnoredField[] = [
   {
     url: /\/agent\/members/,
     reason: 'member tags name the implementation, its features and its cluster',
-    is: (name) => ['build', 'proconsul', 'proconsul_ft', 'proconsul_cluster', 'proconsul_data', 'ft_si'].includes(name),
+    is: (name) =>
+      ['build', 'proconsul', 'proconsul_ft', 'proconsul_v', 'proconsul_cluster', 'proconsul_data', 'ft_si'].includes(
+        name,
+      ),
   },
   {
     url: /^\/v1\/internal\/ui\//,

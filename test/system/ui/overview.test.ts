@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, suite, test } from 'node:test'
+import { PROCONSUL_VERSION } from '../../../src/agent/config/version.ts'
 import { type BackupStatus, connect, type HealthHistory } from '../../../src/api/index.ts'
 import { makeTestCa, writeAll } from '../../support/certificates.ts'
 import { settled, startAgentProcess } from '../../support/process.ts'
@@ -270,6 +271,11 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
       )
       await visit(page, `${origin}/ui/dc1/nodes`)
       await rowOf(page, 'server').getByText('Leader').waitFor()
+      await rowOf(page, 'server').getByText(`Consul ${serverKind}`).waitFor()
+      await visit(page, `${origin}/ui/dc1/nodes?version=Proconsul ${PROCONSUL_VERSION}`)
+      await expectRows(page, 'Nodes', ['client'])
+      await visit(page, `${origin}/ui/dc1/nodes/client`)
+      await page.locator('main dd').getByText(`Proconsul ${PROCONSUL_VERSION}`).waitFor()
       assert.deepEqual(errors, [])
     })
   }

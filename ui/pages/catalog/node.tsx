@@ -9,13 +9,13 @@ import { linkTo, type Route } from '../../router.ts'
 import { HistoryLink } from '../history/link.tsx'
 import { NodeActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
-import { versionOf } from './filters.ts'
 import { InstanceList } from './instance-list.tsx'
 import { instancesOfNode } from './instances.ts'
 import { nodeLink } from './links.ts'
 import { NodeBadges, NodeServices, NodeStatus, useServers } from './node-parts.tsx'
 import { HiddenNotice, MetaCard, NoLeaderNotice } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
+import { useReleases } from './releases.ts'
 import { RoundTripTimes } from './round-trip.tsx'
 import { Sessions } from './sessions.tsx'
 import { useTexts } from './texts.ts'
@@ -68,6 +68,7 @@ function Details({ datacenter, node, tabs, tab }: { datacenter: string; node: Ui
   const texts = useTexts()
   const common = useCommonTexts()
   const failures = useFailures(datacenter, { node: node.Node, peer: node.PeerName })
+  const releaseOf = useReleases(datacenter, node.Node)
   const instances = useMemo(() => instancesOfNode(node), [node])
   const counts: Partial<Record<Tab, number>> = {
     'health-checks': node.Checks.length,
@@ -80,7 +81,7 @@ function Details({ datacenter, node, tabs, tab }: { datacenter: string; node: Ui
         facts={[
           [common.address, node.Address && <Copy text={node.Address} what={common.address} />],
           [texts.services, <NodeServices health={healthOfNode(node)} />],
-          [texts.version, versionOf(node)],
+          [texts.version, releaseOf(node)],
           [texts.nodeId, node.ID && <Copy text={node.ID} what={texts.nodeId} />],
         ]}
       />

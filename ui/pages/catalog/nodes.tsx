@@ -38,17 +38,19 @@ import {
   ValueFilter,
 } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
+import { useReleases } from './releases.ts'
 import { READ_NODES } from './rules.ts'
 import { useTexts } from './texts.ts'
 
-type Row = BriefNode & NodeHealth
+type Row = BriefNode & NodeHealth & { release: string }
 
 const statusOf = ({ condition, worst }: Row) => [
   ...(condition === 'maintenance' ? [] : statusValues(worst)),
   ...(condition === 'unreachable' || condition === 'maintenance' ? [condition] : []),
 ]
-/** The filter selects by minor version, such as 1.16. */
-const minorVersionOf = (node: Row) => [versionOf(node).split('.').slice(0, 2).join('.')]
+const releaseOfRow = ({ release }: Row) => release
+/** Links to Consul's UI select by minor version, such as 1.16. */
+const versionValuesOf = (node: Row) => [node.release, versionOf(node).split('.').slice(0, 2).join('.')]
 
 export default function Nodes({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
@@ -70,12 +72,16 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: Brie
   const [status, version] = [useQueryList('status'), useQueryList('version')]
   const matches = useSearch(NODE_SEARCH)
   const orders = useOrders('Node')
-  const all = useMemo(() => nodes.map((node): Row => ({ ...node, ...healthOfBriefNode(node) })), [nodes])
-  const counts = useMemo(() => ({ status: tally(all, statusOf), version: tally(all, minorVersionOf) }), [all])
+  const releaseOf = useReleases(datacenter)
+  const all = useMemo(
+    () => nodes.map((node): Row => ({ ...node, ...healthOfBriefNode(node), release: releaseOf(node) })),
+    [nodes, releaseOf],
+  )
+  const counts = useMemo(() => ({ status: tally(all, statusOf), version: tally(all, (row) => [row.release]) }), [all])
   const rows = useMemo(
     () =>
       all.filter(
-        (row) => matches(row) && isSelected(status, statusOf(row)) && isSelected(version, minorVersionOf(row)),
+        (row) => matches(row) && isSelected(status, statusOf(row)) && isSelected(version, versionValuesOf(row)),
       ),
     [all, matches, status, version],
   )
@@ -118,7 +124,7 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: Brie
       sortBy: ({ Address }) => Address,
       cell: ({ Address }) => <span class="mono truncate">{Address}</span>,
     },
-    { id: 'Version', header: texts.version, show: 'wide', width: '140px', sortBy: versionOf, cell: versionOf },
+    { id: 'Version', header: texts.version, show: 'wide', width: '150px', sortBy: releaseOfRow, cell: releaseOfRow },
   ]
   return (
     <>

@@ -26,6 +26,7 @@ import { settings } from '../../settings.ts'
 import { hostPort } from '../catalog/filters.ts'
 import { nodeLink } from '../catalog/links.ts'
 import { useRead } from '../catalog/reads.ts'
+import { releaseOfMember } from '../catalog/releases.ts'
 import { Charts } from './charts.tsx'
 import { MissingServers } from './missing-servers.tsx'
 import { type QuorumReads, useQuorum } from './reads.ts'
@@ -34,8 +35,6 @@ import { useTexts } from './texts.ts'
 /** By Serf status. */
 const MEMBER_STATES = [undefined, 'alive', 'leaving', 'left', 'failed'] as const
 const MEMBER_HEALTHS: Record<string, Health> = { alive: 'passing', failed: 'critical' }
-
-const versionOf = (member: AgentMember | undefined) => member?.Tags.build?.split(':')[0] ?? ''
 
 export default function Servers({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
@@ -164,7 +163,11 @@ function ServerList({ datacenter, quorum, servers, members }: ServerListProps) {
             header: texts.lastIndex,
             cell: ({ known, LastIndex }) => known?.LastIndex ?? (LastIndex || ''),
           },
-          { id: 'Version', header: texts.version, cell: ({ known, member }) => known?.Version ?? versionOf(member) },
+          {
+            id: 'Version',
+            header: texts.version,
+            cell: ({ known, member }) => (member ? releaseOfMember(member) : known?.Version),
+          },
           mayWrite &&
             voters > 1 && {
               id: 'Actions',
@@ -255,7 +258,7 @@ function Members({ datacenter, members }: { datacenter: string; members: readonl
           width: '110px',
           cell: ({ Tags }) => (Tags.role === 'consul' ? texts.server : texts.client),
         },
-        { id: 'Version', header: texts.version, width: '150px', sortBy: versionOf, cell: versionOf },
+        { id: 'Version', header: texts.version, width: '150px', sortBy: releaseOfMember, cell: releaseOfMember },
       ]}
     />
   )

@@ -20,7 +20,7 @@ import type { Coordinate } from '../../../model/catalog/coordinate.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Member, Self } from '../../../serve/backend.ts'
 import type { JoinConfig, RuntimeConfig } from '../../config/runtime.ts'
-import { CONSUL_API_VERSION } from '../../config/version.ts'
+import { CONSUL_API_VERSION, PROCONSUL_VERSION } from '../../config/version.ts'
 import type { OwnCluster } from '../rpc/call-stream.ts'
 import { withinCidrs } from './cidrs.ts'
 import { loadClientStart } from './client-start.ts'
@@ -104,6 +104,7 @@ export async function openPools(
   const identity = (serfWan: number) => ({
     ...config,
     nodeId,
+    release: PROCONSUL_VERSION,
     acls: config.acl.enabled,
     speaksTls: config.tls.internalRpc.advertised,
     hasLeases: config.agentless.leases,

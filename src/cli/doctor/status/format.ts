@@ -9,30 +9,34 @@ import type { Paint } from '../../paint.ts'
 import { oneLine } from '../finding.ts'
 import { listOf, relativeTime } from '../wording.ts'
 import type { FailedCheck, Status } from './status.ts'
+import { describeReleases } from './versions.ts'
 
+const SCREEN_LINES = 24
 const LABEL_WIDTH = 13
 const TEXT_WIDTH = 120 - LABEL_WIDTH
 /** The lines that each list may take below its first. */
-const LINES_MAX = { servers: 3, services: 5, nodes: 3 }
+const LINES_MAX = { servers: 3, services: 5, nodes: 3, versions: 5 }
 
 type Row = [label: string, severity: Parameters<Paint>[0] | undefined, text: string, details?: string[]]
 
 export function formatStatus(status: Status, nowMs: number, paint: Paint): string {
-  const rows = [
+  const linesOf = (row: Row | undefined) => {
+    if (row === undefined) return []
+    const [label, severity, text, details = []] = row
+    const first = label.padEnd(LABEL_WIDTH) + (severity === undefined ? fitted(text) : paint(severity, fitted(text)))
+    return [first, ...details.map((line) => ' '.repeat(LABEL_WIDTH) + fitted(`  ${line}`))]
+  }
+  const lines = [
     leaderRow(status),
     serversRow(status, nowMs),
     ...healthRows(status, nowMs),
     ...upkeepRows(status, nowMs),
     clusterRow(status),
-  ]
-  const lines = rows.flatMap((row) => {
-    if (row === undefined) return []
-    const [label, severity, text, details = []] = row
-    const first = label.padEnd(LABEL_WIDTH) + (severity === undefined ? fitted(text) : paint(severity, fitted(text)))
-    return [first, ...details.map((line) => ' '.repeat(LABEL_WIDTH) + fitted(`  ${line}`))]
-  })
+  ].flatMap(linesOf)
   const needsAttention = status.Status === 'critical' || status.Status === 'warning'
-  return [...lines, ...(needsAttention ? ['', 'For causes and remedies, run "consul doctor".'] : [])].join('\n')
+  const advice = needsAttention ? ['', 'For causes and remedies, run "consul doctor".'] : []
+  const versions = linesOf(versionsRow(status, SCREEN_LINES - lines.length - advice.length))
+  return [...lines, ...versions, ...advice].join('\n')
 }
 
 function fitted(text: string): string {
@@ -47,6 +51,19 @@ function firstOf(lines: readonly string[], max: number): string[] {
 function clusterRow({ ClusterID, DataID }: Status): Row | undefined {
   if (!ClusterID && !DataID) return undefined
   return ['Cluster', undefined, (ClusterID ?? 'no ID') + (DataID ? `, with the data ${DataID}` : '')]
+}
+
+/** @param room the lines that the other rows have left, since failures matter more */
+function versionsRow(status: Status, room: number): Row | undefined {
+  if (status.Versions === undefined || room < 1) return undefined
+  const [summary, details] = describeReleases(status.Versions)
+  const text = isPartial(status) ? `${summary}, among those that could be read` : summary
+  return ['Versions', undefined, text, room < 3 ? [] : firstOf(details, Math.min(room - 1, LINES_MAX.versions))]
+}
+
+/** Whether ACLs may hide nodes or services. */
+function isPartial({ Unchecked }: Status): boolean {
+  return Unchecked.some(({ Subject }) => Subject.includes('failing services'))
 }
 
 function leaderRow({ Leader, Unchecked }: Status): Row {
@@ -76,7 +93,8 @@ function serversRow({ Servers }: Status, nowMs: number): Row | undefined {
   ]
 }
 
-function healthRows({ FailingServices, FailingNodes, Drains, Unchecked, IsTruncated }: Status, nowMs: number): Row[] {
+function healthRows(status: Status, nowMs: number): Row[] {
+  const { FailingServices, FailingNodes, Drains, IsTruncated } = status
   if (FailingServices === undefined || FailingNodes === undefined || Drains === undefined) return []
   const outputOf = ({ Name, Output }: FailedCheck) => oneLine(Output) || `the check "${Name}" has no output`
   const since = (time?: string) => (time === undefined ? '' : ` (${relativeTime(time, nowMs).replace(' ago', '')})`)
@@ -87,10 +105,9 @@ function healthRows({ FailingServices, FailingNodes, Drains, Unchecked, IsTrunca
   const nodes = FailingNodes.map(
     ({ Name, Checks: [first] }) => `${Name}${since(first?.Since)}: ${first ? outputOf(first) : ''}`,
   )
-  const isPartial = Unchecked.some(({ Subject }) => Subject.includes('failing services'))
   const row = (label: string, all: readonly { Status: string }[], lines: string[], max: number): Row => {
     if (all.length === 0)
-      return isPartial
+      return isPartial(status)
         ? [label, undefined, 'none failing among those that could be read']
         : [label, 'passing', 'none failing']
     return [
@@ -109,7 +126,7 @@ function healthRows({ FailingServices, FailingNodes, Drains, Unchecked, IsTrunca
   return [
     row('Services', FailingServices, services, LINES_MAX.services),
     row('Nodes', FailingNodes, nodes, LINES_MAX.nodes),
-    ['Drains', undefined, drains.join('; ') || (isPartial ? 'none among those that could be read' : 'none')],
+    ['Drains', undefined, drains.join('; ') || (isPartial(status) ? 'none among those that could be read' : 'none')],
   ]
 }
 

@@ -25,6 +25,7 @@ import { readSelf } from '../gather.ts'
 import { type Peer, type PeerState, pairPeers, peersOf } from '../peers.ts'
 import { type NextExpiry, readNextExpiry } from './expiry.ts'
 import { type Failing, isTimeout, Reads, readFailing } from './read.ts'
+import { type ReleaseInUse, releasesInUse } from './versions.ts'
 
 const READ_MS = 5_000
 const LEADERLESS_READ_MS = 2_000
@@ -68,6 +69,8 @@ export interface Status {
   /** `Time` is "" if no backup has succeeded. Absent if none are scheduled. */
   Backup?: { Status: Severity; Time: string; Error: string }
   FailingPeerings?: { Name: string; Status: Severity; State: string }[]
+  /** Of the agents that the token may read. Absent for another datacenter, or if it may read none. */
+  Versions?: ReleaseInUse[]
   Unchecked: Unchecked[]
 }
 
@@ -89,17 +92,18 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
   const ofLeader = <T>(subject: string, permission: string, read: () => Promise<T>) =>
     leader === '' ? undefined : reads.attempt(subject, permission, read())
   if (leader === '') reads.skipped('current health and peerings', 'there is no leader, so the catalog is not updated')
-  const [autopilot, replicas, failing, certificate, backups, peerings, members, peers] = await Promise.all([
+  const [autopilot, replicas, failing, certificate, backups, peerings, agents, peers] = await Promise.all([
     ofLeader('the servers', 'operator:read', () => consul.operator.autopilotState(options)),
     ofLeader('the comparison of replicas', 'operator:read', () => consul.operator.replicas(options)),
     readFailing(consul, reads, stale),
     readNextExpiry(consul, reads, { isLocal, hasLeader: leader !== '', nowMs }, stale),
     reads.attempt('backups', 'operator:read', consul.operator.backups(stale)),
     ofLeader('peerings', 'peering:read', () => consul.peering.list(options)),
-    isLocal ? consul.agent.members({ ...options, filter: 'Tags.role == "consul"' }).catch(() => []) : [],
+    isLocal ? consul.agent.members(options).catch(() => []) : [],
     leader === '' && isLocal ? readPeers(consul, stale) : undefined,
   ])
   if (reads.unknownToken !== undefined) throw reads.unknownToken
+  const [members, Versions] = [agents.filter(isServer), releasesInUse(agents)]
   const asRead = <T>(value: T | undefined) => ({ value, missing: value === undefined, failure: undefined })
   const quorum = assessQuorum(asRead(leader), asRead(autopilot), false)
   // An exit code that never changes would tell a script nothing.
@@ -115,7 +119,7 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     Leader: autopilot?.Servers[autopilot.Leader]?.Name ?? leader,
     ...(autopilot && { Servers: { Status: serversVerdict, ...serversOf(autopilot, outsiders), Different } }),
     ...identityOf(members),
-    ...(peers && members.some(isServer) && { Servers: serversByGossip(peers, members) }),
+    ...(peers && members.length > 0 && { Servers: serversByGossip(peers, members) }),
     ...(failing && failuresOf(failing)),
     ...(failing?.isWhole === false && { IsTruncated: true as const }),
     Certificate: certificate,
@@ -129,6 +133,7 @@ export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number
     FailingPeerings: peerings
       ?.map((each) => ({ Name: each.Name, Status: severityOfPeering(each), State: each.State }))
       .filter(({ Status }) => Status !== 'passing'),
+    ...(Versions.length > 0 && { Versions }),
   }
   const verdict = worstVerdict([
     serversVerdict,
