@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { BUILD_DATE, CONSUL_API_VERSION } from '../../src/agent/config/version.ts'
 import { type Contents, modeOf } from './debian/archive.ts'
+import { librariesOf } from './elf.ts'
 import {
   AUTHORS,
   completions,
@@ -53,13 +54,18 @@ export function lacksRpmbuild(): string | undefined {
 export async function rpm({ name }: Platform, program: string, folder: string): Promise<string> {
   const architecture = ARCHITECTURES[name]!
   const file = `proconsul-${VERSION}-1.${architecture}.rpm`
-  const files = { ...serviceFiles(readFileSync(program)), ...(await documentation()) }
-  writeRpmOf(files, join(folder, file), { version: VERSION, architecture })
+  const executable = readFileSync(program)
+  const files = { ...serviceFiles(executable), ...(await documentation()) }
+  writeRpmOf(files, join(folder, file), { version: VERSION, architecture, libraries: librariesOf(executable) })
   return file
 }
 
-/** Writes a package of these files, with the real scripts and relations. rpmbuild adds the required libraries. */
-export function writeRpmOf(contents: Contents, path: string, { version, architecture }: Release): void {
+/** Writes a package of these files, with the real scripts and relations. */
+export function writeRpmOf(contents: Contents, path: string, { version, architecture, libraries }: Release): void {
+  // On Debian, rpmbuild does not find them by itself.
+  const requires = [...(libraries ?? [])].flatMap(([library, versions]) =>
+    ['', ...versions].map((each) => `Requires: ${library}(${each})(64bit)`),
+  )
   const files = { ...contents, ...completions('site-functions') }
   const scriptlets = Object.entries(SCRIPTLETS).map(
     ([name, body]) => `%${name}\n${scriptOf(files, source('rpm/rpm.sh'), body).replaceAll('%', '%%')}\n`,
@@ -73,6 +79,8 @@ Packager: ${AUTHORS}
 Provides: consul = ${CONSUL_API_VERSION}
 Conflicts: consul
 Requires(pre,posttrans,preun,postun): coreutils diffutils findutils grep sed shadow-utils
+AutoReqProv: no
+${requires.join('\n')}
 
 %description
 ${DETAILS}
@@ -90,6 +98,8 @@ ${scriptlets.join('\n')}`
 interface Release {
   version: string
   architecture: string
+  /** The required symbol versions by shared library. */
+  libraries?: Map<string, string[]>
 }
 
 /**
