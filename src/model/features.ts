@@ -27,7 +27,7 @@ export const LEASES_TAG = 'proconsul_leases'
 /** A server's `primary_datacenter`, if its configuration sets one. */
 export const PRIMARY_TAG = 'proconsul_primary'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 11
+export const FEATURE_LEVEL = 12
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
 export const EXACT_WATCHES_LEVEL = 3
 /** From this level on, a server loads the gateway mappings of a snapshot, and follows `KEEP_LISTED_SERVICES`. */
@@ -73,6 +73,8 @@ export const FEATURES = {
   /** Never refused: an agent sends a write without an identity instead (agent/dispatch/writes/identified-writes.ts). */
   'exactly-once': { title: 'writes with an identity', level: 8 },
   drains: { title: 'drains', level: 9 },
+  /** Reported instead of refused, like `instance-selection`. */
+  'strict-tags': { title: 'strict tags in prepared queries', level: 12 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

@@ -139,3 +139,17 @@ test('a prepared query whose selection a server may ignore is answered, counted,
   await execute('web')
   assert.equal(warned.length, 3)
 })
+
+test('a server of 0.5.0 is reported only for the services that have strict tags', async () => {
+  const warned: string[] = []
+  const gate = gateOf([ours, { name: 'earlier', tags: { ...CURRENT, proconsul_ft: '11' }, status: 'alive' }])
+  const log = { ...silentLog, warn: (text: string, fields?: Fields) => void warned.push(`${fields?.service}: ${text}`) }
+  const watch = selectionWatcher({ now: () => 0, metrics: NO_METRICS }, gate, log)
+  const Policies = [
+    { Service: 'web', FailOpen: true },
+    { Service: 'db', FailOpenExcept: ['primary'] },
+  ]
+  const args = { QueryIDOrName: 'q', Selection: { Region: '', Zone: '', Policies } }
+  for (const { Service } of Policies) await watch('PreparedQuery.Execute', args, Promise.resolve({ Service } as never))
+  assert.match(warned.join('\n'), /^db: a server does not support strict_tags[^\n]*$/)
+})

@@ -167,6 +167,8 @@ export interface Facts {
   /** The names in the catalog, if an instance was removed recently. */
   serviceNames?: string[]
   upstreams?: Upstream[]
+  /** The tags of each service in the catalog, if an agent lets some service fail open. */
+  serviceTags?: Record<string, string[] | null>
   /** The reads that have failed for another reason than a permission or the agent's version. */
   failedReads?: Unchecked[]
   /** A second look, which is taken if a comparison has found a difference. */

@@ -10,7 +10,7 @@ import { errorFromText } from '../../model/errors.ts'
 import type { Clock } from './clock.ts'
 import type { AgentSelf, Examined, Facts } from './facts.ts'
 import { oneLine } from './finding.ts'
-import { readCatalog, readEvents, readRegistered, readUpstreams } from './gather-catalog.ts'
+import { readCatalog, readEvents, readRegistered, readServiceTags, readUpstreams } from './gather-catalog.ts'
 import { isDenial, isTimeout, Reads, readFailing } from './status/read.ts'
 
 /** The first contact, and then each of the two chains of reads, end within these times. */
@@ -75,8 +75,10 @@ export async function gatherFacts(
   const options = { signal: clock.timeout(READS_MS), stale: true }
   const { agent, operator } = consul
   const registered = readRegistered(consul, reads, options)
-  const [agents, members, ofServers, ofLeader, catalog, events, upstreams] = await Promise.all([
-    self === undefined ? {} : examineAgents(consul, self, reads, { signal: clock.timeout(DIAGNOSTICS_MS) }),
+  const diagnostics = { signal: clock.timeout(DIAGNOSTICS_MS) }
+  const examined = self && examineAgents(consul, self, reads, diagnostics)
+  const [agents, members, ofServers, ofLeader, catalog, events, upstreams, tags] = await Promise.all([
+    examined,
     reads.attempt('the members', 'node:read', agent.members(options)),
     leaderError === undefined && {
       raft: reads.attempt('the Raft configuration', 'operator:read', operator.raftServers(options)),
@@ -87,6 +89,9 @@ export async function gatherFacts(
     leader ? readCatalog(consul, self, reads, options) : {},
     leader ? readEvents(consul, reads, options) : {},
     leader ? registered.then((found) => readUpstreams(consul, found?.services ?? [], reads, options)) : {},
+    leader
+      ? examined?.then(({ agents = [] }) => readServiceTags(consul, agents, reads, { ...options, ...diagnostics }))
+      : {},
   ])
   if (!leader)
     reads.skipped("the servers' health, backups, policies, peerings and services", 'there is no leader to ask')
@@ -103,6 +108,7 @@ export async function gatherFacts(
     ...catalog,
     ...events,
     ...upstreams,
+    ...tags,
   }
 }
 

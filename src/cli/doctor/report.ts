@@ -42,7 +42,7 @@ export function formatReport({ Findings, Advice, Unchecked }: Report, paint: Pai
     Findings.length === 0 ? paint('passing', 'No problem was found') : `${counted(Findings.length, 'problem')} found`
   const conclusion = `${problems}${Unchecked.length > 0 ? ' in what could be checked' : ''}.`
   const hasOnlyRisks =
-    Findings.length > 0 && Findings.every(({ Check }) => Check === 'insecure' || Check === 'server-count')
+    Findings.length > 0 && Findings.every(({ Check }) => ['insecure', 'fail-open', 'server-count'].includes(Check))
   return [...(hasOnlyRisks ? [ONLY_RISKS] : []), ...blocks, ...formatUnchecked(Unchecked), conclusion].join('\n\n')
 }
 

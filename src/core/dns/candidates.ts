@@ -11,6 +11,7 @@ import { fold } from '../../base/text/text.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import {
   drawWeight,
+  failsOpen,
   fallbackInstances,
   healthyInstances,
   preferredInstances,
@@ -60,7 +61,7 @@ export interface Lookup {
   zone: Zone
   type: number
   datacenter: string
-  /** Only keeps the entries of different tags apart. */
+  /** The tag by which the result was selected, or "". */
   tag: string
   /** The name of a port, in lower case. Instances without it are no candidates. */
   port?: string | undefined
@@ -132,10 +133,10 @@ function advance(entry: Entry): Candidates | undefined {
 }
 
 function* derive(instances: CheckServiceNode[], lookup: Lookup): Slices<Candidates> {
-  const { zone, type, policy } = lookup
+  const { zone, policy } = lookup
   if (policy === undefined) return yield* candidatesOf(yield* healthyInstances(instances, zone), lookup)
   const all = (yield* candidatesOf(instances, lookup)).list
-  const selected = yield* selectInstances(all, type, zone, policy)
+  const selected = yield* selectInstances(all, lookup, policy)
   const list: Candidate[] = []
   const weights: number[] = []
   const slice = new SliceCounter()
@@ -152,8 +153,7 @@ function* derive(instances: CheckServiceNode[], lookup: Lookup): Slices<Candidat
 /** @returns instances of `all`, in the same order */
 function* selectInstances(
   all: Candidate[],
-  type: number,
-  zone: Zone,
+  { type, zone, tag }: Lookup,
   policy: SelectionPolicy,
 ): Slices<CheckServiceNode[]> {
   const instances: CheckServiceNode[] = []
@@ -169,7 +169,7 @@ function* selectInstances(
   if (preferred.length > 0) return preferred
   // Healthy instances of the other family give no records, but the name exists.
   const others = yield* healthyInstances(instances, zone)
-  return others.length > 0 || !policy.FailOpen ? others : yield* fallbackInstances(instances, policy, zone)
+  return others.length > 0 || !failsOpen(policy, [tag]) ? others : yield* fallbackInstances(instances, policy, zone)
 }
 
 /** Whether the endpoint can give a record of that type. */

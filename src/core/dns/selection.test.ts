@@ -214,6 +214,48 @@ suite('failing open', () => {
     assert.deepEqual([rcodeOf(flags), answers], [RCODE.success, []])
   })
 
+  suite('with strict tags', () => {
+    const STRICT: Policy = { FailOpenExcept: ['primary'] }
+    const roles = (primary: string): Instance[] => [
+      { Tags: ['Primary', 'blue'], status: primary },
+      { Tags: ['Primary'], status: 'critical' },
+      { Tags: ['replica'], status: 'critical', ...weights(7) },
+    ]
+
+    test('leaves out only the lookups by such a tag, in any form and case', () => {
+      const [down, up] = [catalog(roles('critical')), catalog(roles('passing'))]
+      for (const [name, type] of [
+        ['primary.web.service', TYPE.A],
+        ['PRIMARY.web.service.dc1', TYPE.SRV],
+        ['_web._primary.service', TYPE.SRV],
+      ] as const) {
+        assert.equal(rcodeOf(lookUp(down, zoneOf(STRICT), name, type).flags), RCODE.nameError, name)
+        assert.deepEqual(setOf(lookUp(down, zoneOf(OPEN), name, type)), [0, 1], name)
+        assert.deepEqual(setOf(lookUp(up, zoneOf(STRICT), name, type)), [0], name)
+      }
+      assert.deepEqual(setOf(lookUp(down, zoneOf(STRICT), 'blue.web.service')), [0])
+      selects(roles('critical'), STRICT, [0, 1, 2])
+      const [record] = lookUp(down, zoneOf(STRICT), 'replica.web.service', TYPE.SRV).answers
+      assert.equal(record?.type === 'SRV' && record.weight, 7)
+    })
+
+    test('leaves out the prepared queries that require or exclude one', () => {
+      const found = (...Tags: string[]) =>
+        setOf(lookUp(catalog(roles('critical'), { Tags }), zoneOf(STRICT), 'q.query'))
+      assert.deepEqual([found('PRIMARY'), found('blue', 'primary'), found('!primary')], [[], [], []])
+      assert.deepEqual([found('blue'), found('!blue')], [[0], [1, 2]])
+    })
+
+    test('looks at the tags of a template after they are rendered', () => {
+      const cluster = catalog(roles('critical'))
+      const Template = { ...NO_QUERY.Template, Type: 'name_prefix_match' }
+      const Service = { ...NO_QUERY.Service, Service: 'web', Tags: [`\${name.suffix}`] }
+      cluster.call('PreparedQuery.Apply', { Op: 'create', Query: { ...NO_QUERY, Name: 'web-', Template, Service } })
+      const found = (name: string) => setOf(lookUp(cluster, zoneOf(STRICT), name))
+      assert.deepEqual([found('web-primary.query'), found('web-blue.query')], [[], [0]])
+    })
+  })
+
   test('gives SRV records the passing weight', () => {
     const cluster = catalog([{ ...weights(7), status: 'critical' }])
     for (const name of ['web.service', 'q.query']) {

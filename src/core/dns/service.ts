@@ -3,7 +3,7 @@
 import { WeightedOrder } from '../../base/data/weighted-order.ts'
 import { formatIp, formatIpv4 } from '../../base/net/ip.ts'
 import { RandomOrder } from '../../base/random.ts'
-import { policyFor, type SelectionPolicy } from '../../model/catalog/selection.ts'
+import { failsOpen, policyFor, type SelectionPolicy } from '../../model/catalog/selection.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import { aliasRecords } from './alias.ts'
 import { addressRecord, type Endpoint, metaRecords, nodeName, srvRecord, weightOf } from './answer.ts'
@@ -215,7 +215,7 @@ function* srvRecords(task: Task, { order, answersMax, ttl, datacenter, policy }:
     const endpoint = endpointFor(candidate, name)
     if (endpoint !== undefined) {
       const target = endpoint.kind === 'address' ? endpoint.below + domain : endpoint.target
-      answer.answers.push(srvRecord(name, ttl, weightOf(instance, policy?.FailOpen), port, target))
+      answer.answers.push(srvRecord(name, ttl, weightOf(instance, failsOpen(policy)), port, target))
       if (endpoint.kind === 'address') {
         answer.additional.push(addressRecord(TYPE.SRV, target, endpoint.address, ttl) as Resource)
       } else if (!aliases?.has(target) || answer.additional.length <= ADDITIONAL_MAX) {

@@ -150,6 +150,7 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   // Catalog checks may have a definition that nothing runs.
   agentless: {},
   'instance-selection': {},
+  'strict-tags': {},
   'feature-gates': {},
   'token-names': { 'acl-tokens': tokenUse, 'acl-auth-methods': authMethodUse },
   'session-checks': { checks: checkUse },

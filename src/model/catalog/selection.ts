@@ -23,6 +23,11 @@ export interface SelectionPolicy {
   Weighted?: boolean
   /** Returns unhealthy instances if there is no healthy one. */
   FailOpen?: boolean
+  /**
+   * Like `FailOpen`, except for lookups by one of these folded tags. It replaces that field, so that a server that
+   * drops it does not fail open at all.
+   */
+  FailOpenExcept?: string[] | null
 }
 
 /** An agent's settings. */
@@ -44,12 +49,23 @@ export function byPrecedence({ Service: a }: SelectionPolicy, { Service: b }: Se
   return Number(a.endsWith('*')) - Number(b.endsWith('*')) || b.length - a.length
 }
 
-export function policyFor(selection: InstanceSelection | undefined, service: string): SelectionPolicy | undefined {
+export function policyFor(
+  selection: Pick<InstanceSelection, 'Policies'> | undefined,
+  service: string,
+): SelectionPolicy | undefined {
   if (!selection?.Policies) return undefined
   const name = fold(service)
   return selection.Policies.find(({ Service: pattern }) =>
     pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern,
   )
+}
+
+/** @param tags those that the lookup requires or excludes */
+export function failsOpen(policy: SelectionPolicy | undefined, tags: readonly string[] = []): boolean {
+  if (!policy?.FailOpenExcept) return policy?.FailOpen === true
+  if (tags.length === 0) return true
+  const strict = new Set(policy.FailOpenExcept)
+  return !tags.some((tag) => strict.has(fold(tag)))
 }
 
 export function isHealthy(instance: CheckServiceNode, rule: HealthRule): boolean {
@@ -101,7 +117,7 @@ export function* preferredInstances(
 }
 
 /**
- * What `FailOpen` returns if no instance is healthy: those that only `onlyPassing` excluded, or else all. The checks
+ * What failing open returns if no instance is healthy: those that only `onlyPassing` excluded, or else all. The checks
  * cannot be trusted then, so no locality is preferred. Maintenance mode is deliberate, and still excludes an instance.
  */
 export function* fallbackInstances(

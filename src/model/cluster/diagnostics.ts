@@ -3,6 +3,7 @@
  * has facts and no secrets, and `consul doctor` judges them. Consul has neither the endpoint nor the RPC method.
  */
 import type { Millis, WallMs } from '../../base/text/units.ts'
+import type { SelectionPolicy } from '../catalog/selection.ts'
 import type { ToDatacenter } from '../query.ts'
 
 /** The token that an agent uses for one purpose. */
@@ -109,6 +110,8 @@ export interface AgentReport {
   Files?: { Open: number; Max: number }
   /** Absent in a brief report, from release 0.4.0, and if the files were not read in time. */
   Configuration?: ConfigurationReport
+  /** The entries of `proconsul.instance_selection` in effect, by precedence. Absent if there are none, and up to 0.5.0. */
+  InstanceSelection?: SelectionPolicy[]
   /** The datacenter's servers, the agent that asks, and members that are wrongly taken for gone. Absent from 0.4.0. */
   Members?: MemberView[]
   Links: LinkReport[]

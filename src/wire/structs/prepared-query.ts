@@ -86,6 +86,7 @@ const selection = struct<InstanceSelection>({
       MinHealthyPercent: sparse(int),
       Weighted: sparse(bool),
       FailOpen: sparse(bool),
+      FailOpenExcept: sparse(list(text)),
     }),
   ),
 })

@@ -19,7 +19,7 @@ import { makeUntil } from '../../support/until.ts'
 const until = makeUntil(60_000)
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-selection-'))
 const DNS_TOKEN = '22222222-2222-2222-2222-222222222222'
-const WEB = { prefer: 'zone', min_healthy: 2, weighted: true, fail_open: true }
+const WEB = { prefer: 'zone', min_healthy: 2, weighted: true, fail_open: true, strict_tags: ['primary'] }
 /** Instance `i` has the address 10.0.0.`i`. */
 const LOCALITIES = ['east/a', 'east/a', 'east/b', 'east/b', 'west/a']
 
@@ -82,7 +82,7 @@ async function register(i: number, Status: string, at = LOCALITIES[i]!): Promise
     Node: `n${i}`,
     Address: `10.0.0.${i}`,
     Locality: { Region, Zone },
-    Service: { Service: 'web', Weights: { Passing: 1, Warning: 0 } },
+    Service: { Service: 'web', Tags: ['primary'], Weights: { Passing: 1, Warning: 0 } },
     Check: { Name: 'alive', ServiceID: 'web', Status },
   })
 }
@@ -125,6 +125,17 @@ test('each agent answers from its own zone, then its region, then everywhere, an
   await expect([3, 4], [3, 4])
   await setStatuses(...LOCALITIES.map(() => 'critical'))
   await expect([0, 1, 2, 3, 4], [0, 1, 2, 3, 4])
+})
+
+test('a strict tag does not fail open, while the service does', async () => {
+  await consul.query.create({ Name: 'q-primary', Service: { Service: 'web', Tags: ['primary'] } })
+  await setStatuses(...LOCALITIES.map(() => 'critical'))
+  await expect([0, 1, 2, 3, 4], [0, 1, 2, 3, 4])
+  for (const { agent } of agents) {
+    for (const name of ['primary.web.service.consul', 'q-primary.query.consul'])
+      assert.deepEqual((await queryDns(agent.dns!.port, name)).answers, [], name)
+    assert.deepEqual((await connect({ address: agent.http, token: DNS_TOKEN }).query.execute('q-primary'))?.Nodes, [])
+  }
 })
 
 test('a reload changes the settings, also with the agent cache, and removes them', async () => {

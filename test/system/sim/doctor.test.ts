@@ -68,6 +68,13 @@ class Site {
 const NOTHING = /^$/
 
 const TROUBLES: Record<string, (site: Site) => Promise<void>> = {
+  async 'the tag of a role that can fail open'(site) {
+    const selecting = (db: object) => ({ proconsul: { instance_selection: { db: { fail_open: true, ...db } } } })
+    await site.start('c1', selecting({}))
+    await site.put('c1', 'agent/service/register', { Name: 'db', Tags: ['primary'] })
+    await site.expect(10, 'c1', /^fail-open: primary\.db can fail open.* Add "primary" to strict_tags/)
+    await site.start('c1', selecting({ strict_tags: ['primary'] }))
+  },
   async 'established servers restart with bootstrap_expect = 1'(site) {
     for (const name of SERVERS) await site.start(name, { bootstrap_expect: 1 })
     await site.expect(30, 's1', /^bootstrap: s1, s2 and s3 have bootstrap.* Keep their data\.$/)

@@ -17,7 +17,7 @@ test('a service gets the entry of its name, else of the longest prefix, in any c
   } }`
   const Policies = load({ args: ['-dev', `-hcl=${hcl}`] }).config.dns.selectionPolicies
   assert.deepEqual(
-    ['WEB', 'web-1', 'www', 'db'].map((name) => policyFor({ Region: '', Zone: '', Policies }, name)),
+    ['WEB', 'web-1', 'www', 'db'].map((name) => policyFor({ Policies }, name)),
     [
       { Service: 'web' },
       { Service: 'web*', Prefer: 'zone', MinHealthy: 2, MinHealthyPercent: 50, Weighted: true },
@@ -25,6 +25,17 @@ test('a service gets the entry of its name, else of the longest prefix, in any c
       { Service: '*', Prefer: 'region' },
     ],
   )
+})
+
+test('strict tags replace FailOpen, so that a server without them fails closed', () => {
+  const policyOf = (web: object) => load(input({ web })).config.dns.selectionPolicies[0]
+  const strict_tags = ['Primary', 'primary', 'master']
+  assert.deepEqual(policyOf({ fail_open: true, strict_tags }), {
+    Service: 'web',
+    FailOpenExcept: ['primary', 'master'],
+  })
+  assert.deepEqual(policyOf({ fail_open: true, strict_tags: [] }), { Service: 'web', FailOpen: true })
+  assert.deepEqual(policyOf({ strict_tags }), { Service: 'web' })
 })
 
 test('invalid entries are rejected by name', () => {
@@ -36,6 +47,7 @@ test('invalid entries are rejected by name', () => {
     [{ web: { prefer: 'zone', min_healthy_percent: 101 } }, /from 0 to 100, not 101/],
     [{ web: { prefer: 'zone', min_healthy_percent: -1 } }, /from 0 to 100, not -1/],
     [{ web: { weigthed: true } }, /weigthed/],
+    ...['', '!primary', 'prim*'].map((tag) => [{ web: { strict_tags: [tag] } }, /must list whole tags/] as const),
     [{ '*-db': {} }, /must be a service name/],
     [{ '': {} }, /must be a service name/],
     [{ web: {}, Web: {} }, /only in case/],

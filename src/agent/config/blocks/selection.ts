@@ -12,6 +12,7 @@ interface Entry {
   min_healthy_percent?: number
   weighted?: boolean
   fail_open?: boolean
+  strict_tags?: string[]
 }
 
 /** @returns the policies in order of precedence, without the fields that have their defaults */
@@ -31,7 +32,7 @@ export function buildSelectionPolicies(settings: Settings, problems: string[]): 
       ...(entry.min_healthy && { MinHealthy: entry.min_healthy }),
       ...(entry.min_healthy_percent && { MinHealthyPercent: entry.min_healthy_percent }),
       ...(entry.weighted && { Weighted: true }),
-      ...(entry.fail_open && { FailOpen: true }),
+      ...failOpenOf(entry),
     })
   }
   return [...policies.values()].sort(byPrecedence)
@@ -45,6 +46,11 @@ export function missingLocalityWarning(settings: Settings): string | false {
   if (lacking === undefined) return false
   const [name, { prefer }] = lacking
   return `${KEY}[${quoteGo(name)}] cannot prefer this agent's ${prefer}: set locality.${prefer}`
+}
+
+function failOpenOf({ fail_open, strict_tags }: Entry): Pick<SelectionPolicy, 'FailOpen' | 'FailOpenExcept'> {
+  if (!fail_open) return {}
+  return strict_tags?.length ? { FailOpenExcept: [...new Set(strict_tags.map(fold))] } : { FailOpen: true }
 }
 
 function entriesOf(settings: Settings): [string, Entry][] {
@@ -68,5 +74,8 @@ function entryError(name: string, entry: Entry): string | undefined {
   if (percent !== undefined && (percent < 0 || percent > 100)) {
     return `min_healthy_percent must be from 0 to 100, not ${percent}`
   }
+  // Such an entry would protect nothing, although it looks as if it did.
+  const pattern = entry.strict_tags?.find((tag) => tag === '' || tag.startsWith('!') || tag.endsWith('*'))
+  if (pattern !== undefined) return `strict_tags must list whole tags, without "!" or "*", not ${quoteGo(pattern)}`
   return undefined
 }

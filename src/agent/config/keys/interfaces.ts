@@ -1,5 +1,5 @@
 /** Configuration keys: the DNS interface, the HTTP API and the web UI. */
-import { struct, TEXT_MAP } from '../input/shapes.ts'
+import { struct, TEXT_MAP, TEXTS } from '../input/shapes.ts'
 import { boolean, duration, float, integer, ofType, string, stringList, stringMap, uint32 } from './key.ts'
 
 export const INTERFACE_KEYS = [
@@ -13,7 +13,10 @@ export const INTERFACE_KEYS = [
   ),
   ofType('map of objects', {
     kind: 'map',
-    of: struct({ string: 'prefer', int: 'min_healthy min_healthy_percent', bool: 'weighted fail_open' }),
+    of: struct(
+      { string: 'prefer', int: 'min_healthy min_healthy_percent', bool: 'weighted fail_open' },
+      { strict_tags: TEXTS },
+    ),
   })(
     'proconsul.instance_selection',
     'How DNS and prepared queries [select instances](dns.md#instance-selection), by service name; `*` and `prefix*` are wildcards.',

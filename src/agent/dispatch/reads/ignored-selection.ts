@@ -17,6 +17,10 @@ import type { FeatureGate } from '../feature-gate.ts'
 /** A migration takes hours or days, so each server is named once in this time. */
 export const REPEAT_MS: Millis = 10 * 60_000
 
+const REMEDY = 'Upgrade or remove that server, or look the service up by name'
+const IGNORES_ALL = `a server ignores proconsul.instance_selection in the prepared queries that it executes: it returns all healthy instances, and does not fail open. ${REMEDY}`
+const LACKS_STRICT_TAGS = `a server does not support strict_tags in the prepared queries that it executes: no query of this service fails open there. ${REMEDY}`
+
 /** Passes on the reply to a call that was sent to another server. */
 export type WatchSelection = <M extends Method>(method: M, args: Args<M>, reply: Promise<Reply<M>>) => Promise<Reply<M>>
 
@@ -29,8 +33,10 @@ export function selectionWatcher(
   let namedUntil: Instant = 0
 
   function report({ Selection, Datacenter }: PreparedQueryExecuteRequest, service: string): void {
-    const { Prefer, Weighted, FailOpen } = policyFor(Selection, service) ?? {}
-    const server = (Prefer || Weighted || FailOpen) && features.lacking('instance-selection', Datacenter)
+    const { Prefer, Weighted, FailOpen, FailOpenExcept } = policyFor(Selection, service) ?? {}
+    if (!(Prefer || Weighted || FailOpen || FailOpenExcept)) return
+    const ignoresAll = features.lacking('instance-selection', Datacenter)
+    const server = ignoresAll ?? (FailOpenExcept && features.lacking('strict-tags', Datacenter))
     if (!server) return
     host.metrics.counter('prepared-query.selection_unsupported').add(1)
     if (host.now() >= namedUntil) {
@@ -39,10 +45,7 @@ export function selectionWatcher(
     }
     if (named.has(server.name)) return
     named.add(server.name)
-    log.warn(
-      'a server ignores proconsul.instance_selection in the prepared queries that it executes: it returns all healthy instances, and does not fail open. Upgrade or remove that server, or look the service up by name',
-      { server: server.name, version: productOf(server), service },
-    )
+    log.warn(ignoresAll ? IGNORES_ALL : LACKS_STRICT_TAGS, { server: server.name, version: productOf(server), service })
   }
 
   return (method, args, reply) => {

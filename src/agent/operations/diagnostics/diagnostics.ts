@@ -70,6 +70,7 @@ export function makeDiagnostician(deps: DiagnosticsDeps): Diagnostician {
           From === config.nodeName ? testDeparted(viewer) : [],
         ])
     const Files = fileDescriptors()
+    const { selectionPolicies } = (deps.configFiles?.applied ?? config).dns
     return {
       Node: config.nodeName,
       Self: settingsOf(deps.describe()),
@@ -80,6 +81,7 @@ export function makeDiagnostician(deps: DiagnosticsDeps): Diagnostician {
       ...memoryOf(deps),
       ...(Files && { Files }),
       ...(Configuration && { Configuration }),
+      ...(selectionPolicies.length > 0 && { InstanceSelection: selectionPolicies }),
       Members: [...memberViews(deps, From), ...responding],
       Links,
       Log: logOf(deps),

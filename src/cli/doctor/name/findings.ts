@@ -17,7 +17,10 @@ type Draft = Omit<Finding, 'Severity' | 'Evidence' | 'Manual'> & Partial<Finding
 
 /** For each reason: its severity while other instances are in the answer, if it is a finding at all, and its remedy. */
 const ADVICE: Record<Exclude<DnsReason, 'included'>, [Severity | undefined, string]> = {
-  'failing-open': ['warning', 'Repair the instances or their checks.'],
+  'failing-open': [
+    'warning',
+    'Repair the instances or their checks. If the name has the tag of a role, such as primary, add that to strict_tags.',
+  ],
   outdated: ['warning', "If this lasts, check the agent's connection to the servers, and dns_config.use_cache."],
   'service-denied': ['warning', ''],
   'node-denied': ['warning', ''],

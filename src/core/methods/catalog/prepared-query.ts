@@ -19,6 +19,7 @@ import type {
 } from '../../../model/catalog/prepared-query.ts'
 import {
   drawWeight,
+  failsOpen,
   fallbackInstances,
   type HealthRule,
   isHealthy,
@@ -266,12 +267,18 @@ function* search(
   }
   return {
     found: reader.denied && isAuthenticated(token) ? { ...found, ResultsFilteredByACLs: true } : found,
-    fallback: policy?.FailOpen
-      ? function* () {
-          return yield* inRandomOrder(yield* fallbackInstances(matching, policy, rule), policy, rule, random)
-        }
-      : undefined,
+    fallback:
+      policy && failsOpen(policy, namedTags(serviceQuery))
+        ? function* () {
+            return yield* inRandomOrder(yield* fallbackInstances(matching, policy, rule), policy, rule, random)
+          }
+        : undefined,
   }
+}
+
+/** A query that excludes a tag selects by it too: `!replica` is another name for the primary. */
+function namedTags({ Tags }: ServiceQuery): string[] {
+  return (Tags ?? []).map((tag) => (tag.startsWith('!') ? tag.slice(1) : tag))
 }
 
 /** May reorder `instances` in place. */

@@ -200,6 +200,20 @@ export const AGENT_SCHEMAS = {
         Overridden: list(string),
         Warnings: list(string),
       }),
+      InstanceSelection: list(
+        object(
+          {
+            Service: string,
+            Prefer: string,
+            MinHealthy: integer,
+            MinHealthyPercent: integer,
+            Weighted: boolean,
+            FailOpen: boolean,
+            FailOpenExcept: list(string),
+          },
+          ['Prefer', 'MinHealthy', 'MinHealthyPercent', 'Weighted', 'FailOpen', 'FailOpenExcept'],
+        ),
+      ),
       Members: list(
         object({ Node: string, Pool: string, Address: string, Port: integer, Status: string, Responds: boolean }, [
           'Responds',
@@ -210,7 +224,7 @@ export const AGENT_SCHEMAS = {
         object({ Level: string, Logger: string, Message: string, Fields: map(string), Count: integer, AgeMs: number }),
       ),
     },
-    ['Disk', 'SetAside', 'Memory', 'Files', 'Configuration', 'Members'],
+    ['Disk', 'SetAside', 'Memory', 'Files', 'Configuration', 'InstanceSelection', 'Members'],
   ),
   TokenState: object({
     Source: string,
