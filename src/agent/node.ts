@@ -173,6 +173,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     stopping: stopping.signal,
     disposables,
   })
+  agent.restarts.add(local)
   pools.onMember('lan', () => local.clusterChanged(members()))
   // Sync check results that could not be written while there was no leader.
   pools.onNewLeader(local.leaderChanged)

@@ -58,3 +58,22 @@ test('a restart delivers the events that are fired meanwhile, but none from befo
     await dc.sleep(5000)
     assert.deepEqual((await dc.send('GET /v1/event/list', '', { at })).match(/"Name":"\w+"/g), ['"Name":"new"'])
   }))
+
+test('a TTL check does not expire while its update waits for the drain and the start', () =>
+  runIn(restartable(1, 2000), async (dc) => {
+    const missed: string[] = []
+    dc.onLog = (_, { message }) => void (/missed TTL/.test(message) && missed.push(message))
+    await dc.send('PUT /v1/agent/check/register', { Name: 'vault', TTL: '5s', Status: 'passing' })
+    await dc.sleep(2000)
+    // A write in flight prolongs the drain beyond the TTL.
+    const endCongestion = dc.servers[0]!.congest('admission')
+    const write = dc.send('PUT /v1/kv/slow')
+    assert.match(await dc.send('PUT /v1/agent/restart'), /^200/)
+    await dc.sleep(500)
+    const heartbeat = dc.send('PUT /v1/agent/check/pass/vault')
+    await dc.sleep(2000)
+    endCongestion()
+    assert.deepEqual([await write, await heartbeat, missed], ['200 true', '200', []])
+    await dc.sleep(5100)
+    assert.equal(missed.length, 1)
+  }))

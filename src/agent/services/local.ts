@@ -52,8 +52,10 @@ export interface RunningLocal {
    * @throws Error if they are invalid or the servers refuse them, in which case nothing changes
    */
   reload(config: ReloadableConfig): Promise<void>
-  /** Starts anti-entropy sync with the catalog. */
+  /** Call once the listeners are open. Starts anti-entropy sync with the catalog. */
   start(): void
+  /** As a `Drainable`: stops the timers of the TTL checks, whose updates now wait for the next program. */
+  drain(): Promise<void>
   /** The node metadata that is synced to the catalog. */
   meta(): Record<string, string>
   counts(): { services: number; checks: number; ttls: number }
@@ -179,6 +181,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       central.start()
       drains.start()
     },
+    drain: async () => driven.send({ kind: 'drain' }),
     meta: () => core.meta(),
     counts: () => ({ services: core.services().length, checks: core.checks().length, ttls: core.ttls() }),
     clusterChanged(nodes) {

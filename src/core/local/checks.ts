@@ -18,11 +18,15 @@ import type { CheckTimers } from './handover-format.ts'
 import type { LocalContext } from './messages.ts'
 import { Probes } from './probes.ts'
 import type { LocalState } from './state.ts'
+import { TtlTimers } from './ttl-timers.ts'
 
 /** Interval of the scan for critical services. Source: agent/config/default.go. */
 const REAP_INTERVAL_MS = 30_000
-/** After a restart in place, a TTL lasts at least this long: its update may be waiting in a socket's backlog. */
-const TTL_GRACE_MS = 1_000
+/**
+ * Once the next program of a restart in place serves, a TTL lasts at least this long. A waiting update may need a TLS
+ * handshake and a token lookup on a busy machine, and Vault repeats a failed one after a second.
+ */
+const TTL_GRACE_MS = 3_000
 
 export class Checks {
   readonly probes: Probes
@@ -30,7 +34,7 @@ export class Checks {
   readonly #context: LocalContext
   readonly #state: LocalState
   readonly #random: Random
-  readonly #expiries = new Deadlines<string>()
+  readonly #expiries = new TtlTimers()
   readonly #deferred = new Deadlines<string>()
   readonly #ttlChecks = new Set<string>()
   readonly #reapable = new Set<string>()
@@ -89,24 +93,34 @@ export class Checks {
   }
 
   timersOf(now: Instant, id: string): CheckTimers {
-    const remaining = (at: Instant | undefined) => (at === undefined ? undefined : Math.max(1, at - now))
+    const [ttlMs, syncsAt] = [this.#expiries.leftMs(now, id), this.#deferred.at(id)]
+    const expiresInMs = ttlMs === undefined ? 0 : Math.max(1, ttlMs)
     return {
-      expiresInMs: this.#ttlChecks.has(id) ? (remaining(this.#expiries.at(id)) ?? 0) : undefined,
-      syncsInMs: remaining(this.#deferred.at(id)),
+      expiresInMs: this.#ttlChecks.has(id) ? expiresInMs : undefined,
+      syncsInMs: syncsAt === undefined ? undefined : Math.max(1, syncsAt - now),
       probe: this.probes.progressOf(now, id),
     }
   }
 
   /** Gives a started check the timers of the previous program, unless its definition now asks for shorter ones. */
   continueTimers(now: Instant, id: string, { expiresInMs, syncsInMs, probe }: CheckTimers): void {
-    const fullTtlAt = this.#expiries.at(id)
+    const fullTtlMs = this.#expiries.leftMs(now, id)
     if (expiresInMs === 0) this.#expiries.delete(id)
-    else if (expiresInMs !== undefined && fullTtlAt !== undefined)
-      this.#expiries.set(id, Math.min(fullTtlAt, now + Math.max(expiresInMs, TTL_GRACE_MS)))
+    else if (expiresInMs !== undefined && fullTtlMs !== undefined)
+      this.#expiries.set(now, id, Math.min(fullTtlMs, Math.max(expiresInMs, TTL_GRACE_MS)))
     if (syncsInMs === undefined) this.#deferred.delete(id)
     else this.#deferred.set(id, now + syncsInMs)
     if (probe !== undefined) this.probes.continueFrom(now, id, probe)
     this.aliases.awaitServers(now, id)
+  }
+
+  /** Call when a restart in place keeps updates from arriving. */
+  pauseTtls(now: Instant): void {
+    this.#expiries.pause(now)
+  }
+
+  resumeTtls(now: Instant): void {
+    this.#expiries.resume(now, this.#ttlChecks)
   }
 
   /** Starts a check that has been added to the state. */
@@ -118,7 +132,7 @@ export class Checks {
     const type = checkType(entry.run)
     if (type === 'ttl') {
       this.#ttlChecks.add(id)
-      this.#expiries.set(id, now + entry.run.TTL / NANOS_PER_MS)
+      this.#expiries.set(now, id, entry.run.TTL / NANOS_PER_MS)
     }
     this.probes.start(now, id, entry.run)
     const { AliasNode: node, AliasService: service } = entry.run
@@ -161,7 +175,7 @@ export class Checks {
     const stored = truncated(output, max)
     this.update(now, id, status, stored)
     entry.lastOutput = stored
-    this.#expiries.set(id, now + entry.run.TTL / NANOS_PER_MS)
+    this.#expiries.set(now, id, entry.run.TTL / NANOS_PER_MS)
     return stored
   }
 

@@ -59,7 +59,9 @@ export function saveHandover({ settings, state, checks, now }: HandoverContext):
 }
 
 export function applyHandover(context: HandoverContext, handover: LocalHandover): void {
-  const { settings, state } = context
+  const { settings, state, checks, now } = context
+  // The listeners open later, on a busy machine or a large server by seconds.
+  checks.pauseTtls(now)
   state.shortRestart = !handover.followsOutage
   state.nodeDirty = !sameData(handover.syncedNode, nodeInfo(settings))
   for (const service of handover.services ?? []) continueService(state, service)

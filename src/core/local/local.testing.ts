@@ -5,6 +5,7 @@ import { NO_PROXY, NO_SERVICE, type Node, type NodeService } from '../../model/c
 import { type CheckSettings, NO_CHECK_SETTINGS, type Probe } from '../../model/catalog/check-settings.ts'
 import { type HealthCheck, NO_CHECK } from '../../model/catalog/health.ts'
 import type { Reply } from '../../model/rpc.ts'
+import type { LocalHandover } from './handover-format.ts'
 import {
   type FileChange,
   Local,
@@ -237,7 +238,7 @@ export class Harness {
   }
 
   /** Returns a new core with this one's files and catalog, restored but not started. */
-  restart(configured: Partial<LocalDefinitions> = {}, date = 0, outage = false): Harness {
+  restart(configured: Partial<LocalDefinitions> = {}, date = 0, outage = false, handover?: LocalHandover): Harness {
     const next = new Harness()
     next.catalog = this.catalog
     next.files = this.files
@@ -250,7 +251,12 @@ export class Harness {
       configs: folder('services/configs'),
     }
     const definitions = { services: [], checks: [], meta: {}, discardCheckOutput: false, ...configured }
-    return next.request({ kind: 'load', definitions }).step({ kind: 'restore', files, date, outage })
+    return next.request({ kind: 'load', definitions }).step({ kind: 'restore', files, date, outage, handover })
+  }
+
+  /** Like `restart`, with the state that a restart in place hands over. */
+  handOver(configured: Partial<LocalDefinitions> = {}): Harness {
+    return this.restart(configured, 0, false, this.local.handover(this.now))
   }
 
   /** Advances the clock until an interval check runs, and reports this result. @returns what was probed */

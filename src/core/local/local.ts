@@ -242,7 +242,10 @@ export class Local implements Core<LocalInput, LocalEffect> {
         this.#restored = true
         this.#state.shortRestart = !input.outage
         return restoreFiles({ ...this.#context, state: this.#state, checks: this.#checks, registry, now }, input)
+      case 'drain':
+        return this.#checks.pauseTtls(now)
       case 'start':
+        this.#checks.resumeTtls(now)
         for (const id of this.#state.restoredChecks) this.#checks.probes.runEarly(id)
         return this.#sync.start(now)
       case 'stop':

@@ -132,10 +132,12 @@ export type LocalInput =
    * to be kept. A restart in place has a `handover`.
    */
   | { kind: 'restore'; files: PersistedFiles; date: WallMs; outage?: boolean; handover?: LocalHandover | undefined }
-  /** Starts anti-entropy, and the early attempts of the restored checks. */
+  /** The listeners are open. Starts anti-entropy, the early attempts of the restored checks, and paused TTLs. */
   | { kind: 'start' }
   /** Stops anti-entropy because the node is leaving. */
   | { kind: 'stop' }
+  /** A restart in place has begun, and the agent takes no further request. */
+  | { kind: 'drain' }
   /** A new leader or server has appeared. */
   | { kind: 'leader-changed' }
   /** The cluster may have taken this node for gone, or for another. */

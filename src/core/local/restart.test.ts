@@ -206,6 +206,53 @@ suite('local: a restored check', () => {
   })
 })
 
+suite('local: a TTL during a restart in place', () => {
+  const heartbeat = { kind: 'update-check', id: 'app', status: 'passing', output: '', date: 0 } as const
+  const configured = { services: [withCheck(ttl(10))] }
+
+  function pass(agent: Harness, ms: number): Harness {
+    agent.now += ms
+    return agent.step({ kind: 'tick' })
+  }
+  const own = (agent: Harness) => agent.local.checks()[0]!.check.Status
+
+  function assertExpiresIn(agent: Harness, ms: number): void {
+    assert.deepEqual([own(pass(agent, ms - 1)), own(pass(agent, 1))], ['passing', 'critical'])
+  }
+
+  test('stands still from the drain until the next program serves, and then has its rest', () => {
+    for (const definitions of [{}, configured]) {
+      const before =
+        'services' in definitions ? new Harness().restart(configured).step({ kind: 'start' }) : running(ttl(10))
+      pass(before.request(heartbeat), 4_000).step({ kind: 'drain' })
+      assert.equal(own(pass(before, 8_000)), 'passing', 'during the drain')
+      const agent = pass(before.handOver(definitions), 20_000)
+      assert.equal(own(agent), 'passing', 'during the start')
+      assertExpiresIn(agent.step({ kind: 'start' }), 6_000)
+    }
+  })
+
+  test('leaves time for a waiting update, but no more than the TTL', () => {
+    for (const [seconds, leftMs] of [
+      [10, 3_000],
+      [2, 2_000],
+    ] as const) {
+      const before = pass(running(ttl(seconds)).request(heartbeat), 1000 * seconds - 100)
+      assertExpiresIn(pass(before.handOver(), 1_500).step({ kind: 'start' }), leftMs)
+    }
+  })
+
+  test('is whole after an update that finishes during the drain', () => {
+    const before = pass(running(ttl(10)).step({ kind: 'drain' }), 2_000).request(heartbeat)
+    assertExpiresIn(pass(before, 3_000).handOver().step({ kind: 'start' }), 10_000)
+  })
+
+  test('stays expired', () => {
+    const before = pass(running(ttl(10)).request(heartbeat), 10_000).step({ kind: 'drain' })
+    assert.equal(own(before.handOver().step({ kind: 'start' })), 'critical')
+  })
+})
+
 suite('local: a proxy', () => {
   const defaults = readCentralDefaults({ ProxyConfig: { protocol: 'http' } })
   const proxy = web({ service: webProxy() })

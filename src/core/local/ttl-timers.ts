@@ -1,0 +1,47 @@
+/**
+ * The deadlines of a node's TTL checks. They stand still during a restart in place, since the agent then takes no
+ * updates.
+ */
+import type { Instant, Millis } from '../../base/text/units.ts'
+import { Deadlines } from '../../base/time/deadlines.ts'
+
+export class TtlTimers {
+  readonly #deadlines = new Deadlines<string>()
+  #pausedAt: Instant | undefined
+
+  set(now: Instant, id: string, leftMs: Millis): void {
+    this.#deadlines.set(id, (this.#pausedAt ?? now) + leftMs)
+  }
+
+  delete(id: string): void {
+    this.#deadlines.delete(id)
+  }
+
+  /** Undefined if the check has expired, or has no TTL. */
+  leftMs(now: Instant, id: string): Millis | undefined {
+    const at = this.#deadlines.at(id)
+    return at === undefined ? undefined : at - (this.#pausedAt ?? now)
+  }
+
+  takeDue(now: Instant): string | undefined {
+    return this.#pausedAt === undefined ? this.#deadlines.takeDue(now) : undefined
+  }
+
+  next(): Instant | null {
+    return this.#pausedAt === undefined ? this.#deadlines.next() : null
+  }
+
+  pause(now: Instant): void {
+    this.#pausedAt ??= now
+  }
+
+  /** @param ids all checks that may have a deadline */
+  resume(now: Instant, ids: Iterable<string>): void {
+    if (this.#pausedAt === undefined) return
+    for (const id of ids) {
+      const leftMs = this.leftMs(now, id)
+      if (leftMs !== undefined) this.#deadlines.set(id, now + leftMs)
+    }
+    this.#pausedAt = undefined
+  }
+}
