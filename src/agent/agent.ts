@@ -57,7 +57,12 @@ export interface Agent extends Caller {
   /** Reloads the configuration and applies the reloadable settings. If it is invalid, rejects and changes nothing. */
   reload(): Promise<void>
   /** Closes the listeners and releases the data directory. Acknowledged writes are preserved. Idempotent. */
-  stop(): Promise<void>
+  stop(options?: StopOptions): Promise<void>
+}
+
+export interface StopOptions {
+  /** The agent is about to be started again, so the others wait for it as during `consul restart`. */
+  isRestart?: boolean
 }
 
 /** Timeout of `ready`; long enough for an election. */
@@ -198,7 +203,7 @@ export async function startAgentOn(
       peek: (method, args) => backend.peek(method, args),
       leave: () => node.leave(),
       reload: () => reloads.reload(),
-      stop: () => stop(),
+      stop: (options) => stop(undefined, options?.isRestart),
     }
   } catch (error) {
     await lifecycle
@@ -288,10 +293,11 @@ function makeLifecycle(config: RuntimeConfig, host: Host) {
     })
   }
 
-  async function shutdown(failure?: Error): Promise<void> {
+  async function shutdown(failure: Error | undefined, isRestart: boolean): Promise<void> {
     log.info('Requesting shutdown')
-    restarts?.disable()
+    const announcement = restarts?.disable(isRestart)
     try {
+      if (announcement !== undefined) await announcement
       const handover = failure === undefined ? node?.handOver?.() : undefined
       if (handover !== undefined) await handover
       await end()
@@ -318,8 +324,8 @@ function makeLifecycle(config: RuntimeConfig, host: Host) {
       node = await start(deps)
       return node
     },
-    stop(failure?: Error): Promise<void> {
-      stopping ??= shutdown(failure)
+    stop(failure?: Error, isRestart = false): Promise<void> {
+      stopping ??= shutdown(failure, isRestart)
       return stopping
     },
   }

@@ -218,7 +218,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   async function leave(): Promise<void> {
     const kind = config.server ? 'server' : 'client'
     host.log.named(kind).info(`${kind} starting leave`)
-    agent.restarts.disable()
+    void agent.restarts.disable()
     local.leaving()
     const leaveGossip = () => pools.leave().then(local.flush)
     await (role.leaveCluster?.(leaveGossip) ?? leaveGossip())

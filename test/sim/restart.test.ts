@@ -1,6 +1,7 @@
-/** `consul restart` in a cluster: turns, and starts that take long. The walk has the step too. */
+/** `consul restart` and the restart signal in a cluster: turns, and starts that take long. The walk has the step too. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { suite, test } from 'node:test'
+import { RESTART_SIGNAL } from '../../src/cli/agent/lifecycle.ts'
 import { Datacenter, runIn } from './agents/datacenter.ts'
 
 function restartable(size: number, startMs: number): Datacenter {
@@ -77,3 +78,79 @@ test('a TTL check does not expire while its update waits for the drain and the s
     await dc.sleep(5100)
     assert.equal(missed.length, 1)
   }))
+
+suite('the restart signal', () => {
+  const atServer = (dc: Datacenter, request: string) => dc.send(request, '', { at: dc.servers[0] })
+  const hasFailed = async (dc: Datacenter) => /critical/.test(await atServer(dc, 'GET /v1/health/node/client'))
+
+  /** @returns the seconds until the catalog has the client agent as failed */
+  async function secondsToFail(dc: Datacenter): Promise<number> {
+    const since = dc.world.now
+    await dc.until('the agent has failed', () => hasFailed(dc))
+    return (dc.world.now - since) / 1000
+  }
+
+  test('keeps the sessions of a leader and a client agent for 22 s, and stretches no TTL', () =>
+    runIn(new Datacenter(3), async (dc) => {
+      await dc.sleep(15_000)
+      for (const at of [await dc.leader(), dc.client]) {
+        const other = dc.servers.find((each) => each !== at)!
+        for (const session of [{ Name: 'lasting' }, { Name: 'brief', TTL: '10s' }])
+          assert.match(await dc.send('PUT /v1/session/create', session, { at }), /^200/)
+        const sessions = async () =>
+          (await dc.send(`GET /v1/session/node/${at.name}`, '', { at: other })).match(/lasting|brief/g)
+        await at.terminate(RESTART_SIGNAL)
+        await dc.sleep(22_000)
+        assert.deepEqual(await sessions(), ['lasting'], at.name)
+        await at.start()
+        await dc.sleep(15_000)
+        assert.deepEqual(await sessions(), ['lasting'], at.name)
+        assert.doesNotMatch(await dc.send('GET /v1/agent/members', '', { at: other }), /proconsul_rs/)
+      }
+    }))
+
+  test('gives 30 s, and none to a later stop or crash', () =>
+    runIn(new Datacenter(1, { shared: { leave_on_terminate: false } }), async (dc) => {
+      const { client } = dc
+      await client.terminate(RESTART_SIGNAL)
+      const seconds = await secondsToFail(dc)
+      assert.ok(seconds >= 30 && seconds < 35, `failed after ${seconds} s`)
+      for (const end of [() => client.terminate(), async () => client.crash()]) {
+        await client.start()
+        await dc.until('the agent is back', async () => !(await hasFailed(dc)))
+        await client.terminate(RESTART_SIGNAL)
+        await client.start()
+        await dc.sleep(2000)
+        await end()
+        assert.ok((await secondsToFail(dc)) < 10)
+      }
+    }))
+
+  test('does not delay an agent that returns at another address', () =>
+    runIn(new Datacenter(1), async (dc) => {
+      await dc.client.terminate(RESTART_SIGNAL)
+      dc.client.ip = '192.0.2.99'
+      await dc.client.start()
+      await dc.sleep(12_000)
+      assert.match(await atServer(dc, 'GET /v1/agent/members'), /"Addr":"192.0.2.99"/)
+    }))
+
+  test('is not implied by a stop that interrupts consul restart', () => {
+    const dc = new Datacenter(1, { shared: { leave_on_terminate: false } })
+    dc.client.restartMs = 600
+    return runIn(dc, async () => {
+      // Caches the token.
+      await dc.send('GET /v1/agent/self')
+      const endCongestion = dc.servers[0]!.congest('admission')
+      // A write in flight prolongs the drain, during which the restart is announced.
+      const write = dc.send('PUT /v1/kv/slow')
+      assert.match(await dc.send('PUT /v1/agent/restart'), /^200/)
+      await dc.sleep(500)
+      const stopped = dc.client.terminate()
+      await dc.sleep(100)
+      endCongestion()
+      await Promise.all([write, stopped])
+      assert.ok((await secondsToFail(dc)) < 10)
+    })
+  })
+})

@@ -29,8 +29,8 @@ function runFake(
     async leave() {
       seen.push('(leave)')
     },
-    async stop() {
-      seen.push('(stop)')
+    async stop(stopOptions) {
+      seen.push(stopOptions?.isRestart ? '(stop for a restart)' : '(stop)')
     },
     async reload() {
       seen.push('(reload)')
@@ -82,8 +82,16 @@ suite('on a signal', () => {
     assert.equal(await lifecycle.code, 0)
     assert.deepEqual(
       lifecycle.seen.filter((line) => line.startsWith('(')),
-      ['(running)', '(stop)'],
+      ['(running)', '(stop for a restart)'],
     )
+  })
+
+  test('announces a restart that interrupts the start too', async () => {
+    const started = Promise.withResolvers<void>()
+    const lifecycle = runFake({ starting: started.promise, callOff: started.resolve })
+    lifecycle.signal('SIGSTKFLT')
+    await lifecycle.code
+    assert.ok(lifecycle.seen.includes('(stop for a restart)'))
   })
 
   test('leaves gracefully if configured, and exits with 0', async () => {

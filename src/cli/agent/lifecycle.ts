@@ -2,6 +2,7 @@
  * Lifecycle of the agent process: startup, signal handling, shutdown and exit code. The agent and the signals are
  * injected so that tests can fake them. Source: Consul's command/agent/agent.go (run).
  */
+import type { StopOptions } from '../../agent/agent.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 
@@ -12,14 +13,15 @@ export interface RunningAgent {
   /** Reloads the configuration and applies the reloadable settings. Rejects if it is invalid. */
   reload(): Promise<void>
   /** Closes the listeners and releases the data directory. Acknowledged writes are preserved. */
-  stop(): Promise<void>
+  stop(options?: StopOptions): Promise<void>
   /** Resolves when the agent has stopped by itself, for example after `consul leave`. */
   ended: Promise<void>
 }
 
 /**
- * Stops the agent without leaving; the systemd unit sends it for a restart. Unlike the usual candidates, it also ends
- * Consul and Proconsul 0.4.0, and dumps no core. Only Linux has it, and its kernel never sends it.
+ * Stops the agent without leaving, and has the others wait for its return; the systemd unit sends it for a restart.
+ * Unlike the usual candidates, it also ends Consul and Proconsul 0.4.0, and dumps no core. Only Linux has it, and its
+ * kernel never sends it.
  */
 export const RESTART_SIGNAL = 'SIGSTKFLT'
 
@@ -84,7 +86,7 @@ async function runUntilExit(lifecycle: LifecycleDeps, signals: Signals): Promise
     // Startup cannot be interrupted at an arbitrary point: wait for it, and stop the agent if it succeeds.
     lifecycle.cancelStart()
     const started = await outcome(starting)
-    if (started.kind === 'done') await stopAgent(lifecycle, started.value, signals)
+    if (started.kind === 'done') await stopAgent(lifecycle, started.value, signals, first.signal)
     return 1
   }
   const agent = first.value
@@ -94,7 +96,7 @@ async function runUntilExit(lifecycle: LifecycleDeps, signals: Signals): Promise
   const code =
     last.kind === 'signal' ? await leaveOnSignal(lifecycle, agent, last.signal, signals) : last.kind === 'done' ? 0 : 1
   if (last.kind === 'failed') log.error('agent failed', { error: last.why })
-  await stopAgent(lifecycle, agent, signals)
+  await stopAgent(lifecycle, agent, signals, last.kind === 'signal' ? last.signal : undefined)
   return code
 }
 
@@ -143,9 +145,14 @@ async function leaveOnSignal(
 }
 
 /** Stops the agent. Another signal ends the wait. */
-async function stopAgent(lifecycle: LifecycleDeps, agent: RunningAgent, signals: Signals): Promise<void> {
+async function stopAgent(
+  lifecycle: LifecycleDeps,
+  agent: RunningAgent,
+  signals: Signals,
+  cause: Signal | undefined,
+): Promise<void> {
   const stopped = await Promise.race([
-    outcome(agent.stop()),
+    outcome(agent.stop({ isRestart: cause === RESTART_SIGNAL })),
     signals.next().then((signal) => ({ kind: 'signal', signal }) as const),
   ])
   if (stopped.kind === 'failed') lifecycle.log.error('error while stopping', { error: stopped.why })

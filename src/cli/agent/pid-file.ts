@@ -31,7 +31,12 @@ export async function withPidFile(
     throw error
   }
   const { ended, leave, reload, stop } = agent
-  return { ended, leave, reload, stop: () => stop().finally(() => (isRestarting() ? undefined : remove())) }
+  return {
+    ended,
+    leave,
+    reload,
+    stop: (options) => stop(options).finally(() => (isRestarting() ? undefined : remove())),
+  }
 }
 
 async function writePid(path: string): Promise<void> {

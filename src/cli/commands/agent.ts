@@ -178,10 +178,10 @@ async function runAgent(io: Io, argv: string[], carryOver: CarryOver): Promise<n
             ended: agent.ended,
             leave: () => agent.leave(),
             reload: () => agent.reload(),
-            stop() {
+            stop(options) {
               stopAutoReload()
               watches.stop()
-              return agent.stop()
+              return agent.stop(options)
             },
           }
         }

@@ -245,7 +245,8 @@ export class Claims {
 
   /** Postpones the failure of a node that has announced a restart. @returns false if its time is over */
   #awaitsRestart(node: Node, claim: Pick<Dead, 'Incarnation' | 'From'>, onFailed?: () => void): boolean {
-    if (!this.#delegate.isRestarting?.(node.meta)) return false
+    // An agent that is back at another address will not return to this one.
+    if (!this.#delegate.isRestarting?.(node.meta) || this.#pendingMoveOf(node) !== undefined) return false
     if (node.suspicion === undefined) this.#startSuspicion(node, claim.From)
     const { timers } = this.#list
     const suspicion = node.suspicion!

@@ -88,7 +88,8 @@ export type SerfInput =
   | { kind: 'join-addresses'; addresses: readonly GossipAddress[]; unresolved: readonly string[] }
   /** Tries the nodes known before a restart in order until one responds. */
   | { kind: 'rejoin'; previous: readonly PreviousAddress[] }
-  | { kind: 'announce-restart'; ticket: number }
+  /** Tells the others that this member is about to be absent for a restart, or that it no longer is. */
+  | { kind: 'announce-restart'; ticket: number; isRestarting: boolean }
   /** Continues with the result of `save`. */
   | { kind: 'restore'; ticket: number; state: PushPull }
   /** Contacts the servers now. */

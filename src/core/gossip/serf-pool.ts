@@ -29,7 +29,7 @@ import { type SerfMeters, serfMeters } from './meters.ts'
 import type { GossipAddress, GossipTarget, Node } from './nodes.ts'
 import { Queries, type QueryParams } from './queries.ts'
 import { Reconnector } from './reconnector.ts'
-import { RESTARTING_TAG } from './restarting.ts'
+import { RESTARTING_TAG, withRestartingTag } from './restarting.ts'
 import { type MemberEventKind, Roster, type SerfMember } from './roster.ts'
 import { type BroadcastKind, SerfBroadcasts } from './serf-broadcasts.ts'
 import type { Candidate, Serf, SerfEffect, SerfInput, SerfOptions } from './serf-messages.ts'
@@ -233,7 +233,7 @@ export class Pool implements Serf, Delegate {
         this.#reconnector.schedulePings()
         return
       case 'announce-restart':
-        this.#setTags(input.ticket, { ...this.#tags, [RESTARTING_TAG]: '1' })
+        this.#setTags(input.ticket, withRestartingTag(this.#tags, input.isRestarting))
         // No round of gossip is left. Servers judge every agent's health, and every agent calls servers.
         this.#list.introduceToAll(this.#tags.role === 'consul' ? this.#roster.all() : this.#roster.servers())
         return
@@ -267,7 +267,7 @@ export class Pool implements Serf, Delegate {
         this.#keys.request(input, (outcome) => this.#out.push({ kind: 'keys', ticket: input.ticket, outcome }))
         return
       case 'set-tags':
-        this.#setTags(input.ticket, input.tags)
+        this.#setTags(input.ticket, withRestartingTag(input.tags, RESTARTING_TAG in this.#tags))
         return
     }
   }

@@ -12,7 +12,7 @@ import { type LogRecord, makeLog } from '../../../src/base/logging/log.ts'
 import { NO_METRICS } from '../../../src/base/metrics/metrics.ts'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/text/units.ts'
-import { runLifecycle } from '../../../src/cli/agent/lifecycle.ts'
+import { runLifecycle, type Signal } from '../../../src/cli/agent/lifecycle.ts'
 import { Clock } from '../../../src/host/clock.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
 import { type Lane, type Scheduler, withScheduler } from '../../../src/host/scheduler.ts'
@@ -63,7 +63,7 @@ export class Machine {
   readonly #network: IpNetwork
   readonly #random: Random
   readonly #log: (record: LogRecord) => void
-  #running: { agent: Agent; carryOver: CarryOver; terminate(): Promise<unknown> } | undefined
+  #running: { agent: Agent; carryOver: CarryOver; terminate(sent: Signal): Promise<unknown> } | undefined
   #ended: Promise<void> | undefined
   #http: HttpHandler | undefined
   #scheduler: Scheduler | undefined
@@ -114,7 +114,7 @@ export class Machine {
     }
     this.#ended = followRestarts()
     this.#ended.catch(() => {})
-    const terminate = () => {
+    const terminate = (sent: Signal) => {
       let signal = () => {}
       return runLifecycle({
         log: host.log,
@@ -122,7 +122,7 @@ export class Machine {
         start: async () => agent,
         cancelStart() {},
         onSignal(run) {
-          signal = () => run('SIGTERM')
+          signal = () => run(sent)
         },
         onRunning: () => host.soon(signal),
         after: (ms, run) => host.wake(host.now() + ms, run),
@@ -150,9 +150,9 @@ export class Machine {
     await this.start(new CarryOver(state))
   }
 
-  /** Sends SIGTERM, which the command's own code handles. Resolves when the process has exited. */
-  async terminate(): Promise<void> {
-    await this.#running?.terminate()
+  /** Sends a signal, which the command's own code handles. Resolves when the process has exited. */
+  async terminate(signal: Signal = 'SIGTERM'): Promise<void> {
+    await this.#running?.terminate(signal)
     this.crash()
   }
 

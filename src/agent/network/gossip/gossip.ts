@@ -179,9 +179,9 @@ export class GossipPool {
     sockets.udp.pause?.()
   }
 
-  /** As a `Drainable`: keeps the others from marking this member as failed while its next program starts. */
-  async drain(): Promise<void> {
-    await this.#submit({ kind: 'announce-restart' })
+  /** Keeps the others from marking this member as failed while its next program starts, or withdraws that. */
+  async announceRestart(isRestarting: boolean): Promise<void> {
+    await this.#submit({ kind: 'announce-restart', isRestarting })
   }
 
   /** See `Pools.resume`. */

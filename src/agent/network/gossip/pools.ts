@@ -14,7 +14,7 @@ import { lanMember, wanMember } from '../../../core/gossip/members.ts'
 import { isCutOff, lanAdmissionCheck, wanAdmissionCheck } from '../../../core/gossip/pools.ts'
 import { reconnectTags } from '../../../core/gossip/reconnect.ts'
 import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../../core/gossip/serf.ts'
-import type { Disk, Drainable, Host } from '../../../host/host.ts'
+import type { Disk, Host } from '../../../host/host.ts'
 import { onThaw } from '../../../host/wall-steps.ts'
 import type { Coordinate } from '../../../model/catalog/coordinate.ts'
 import { ConsulError } from '../../../model/errors.ts'
@@ -80,7 +80,7 @@ export interface PoolsDeps {
   host: Host
   disk: Disk
   carryOver?: CarryOver
-  restarts?: { add(part: Drainable | undefined): void }
+  restarts?: { addPool(pool: Pick<GossipPool, 'announceRestart'>): void }
   /** Of an enrolled agent, which has its own tags, and may know a newer gossip key than its configuration. */
   enrollment?: { own: { tags: Record<string, string>; gossipKey: Uint8Array | undefined } } | undefined
   /** Called when the join retries are exhausted, or another agent has this node's name. */
@@ -149,7 +149,7 @@ export async function openPools(
     onNameConflict: (state, other) => ownName.onConflict(state, other),
   })
   disposables.adopt(lan, stop)
-  for (const pool of [lan, wan]) deps.restarts?.add(pool)
+  for (const pool of [lan, wan]) if (pool !== undefined) deps.restarts?.addPool(pool)
   if (wan !== undefined) {
     // Log this server's own WAN join once both pools are open.
     events.logWanEvent('join', wanSelf.Name)

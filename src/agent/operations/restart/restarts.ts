@@ -1,6 +1,6 @@
 /**
  * The steps of `consul restart` (docs/internals/restart.md). Until the drain the agent serves as usual, and any failure
- * leaves it running.
+ * leaves it running. It also tells gossip whether an agent that stops will be back.
  */
 import type { CarriedState, CarryOver } from '../../../base/carry-over.ts'
 import { messageOf } from '../../../base/message-of.ts'
@@ -53,6 +53,10 @@ export interface RestartsDeps {
   stopAgent(): void
 }
 
+interface Pool {
+  announceRestart(isRestarting: boolean): Promise<void>
+}
+
 /** DNS is drained last, since it then answers for as long as HTTP requests take to finish. */
 type Stage = 'requests' | 'dns'
 
@@ -60,10 +64,12 @@ export class Restarts {
   readonly #deps: RestartsDeps
   readonly #process: Pick<RestartStatus, 'Restarts' | 'ProcessID'>
   readonly #parts: Record<Stage, Drainable[]> = { requests: [], dns: [] }
+  readonly #pools: Pool[] = []
   #role: RestartRole | undefined
   #attempt: AbortController | undefined
   #warnings: Promise<string[]> | undefined
   #waitingFor = ''
+  #isAnnounced = false
   #isEnding = false
 
   constructor(deps: RestartsDeps) {
@@ -77,6 +83,10 @@ export class Restarts {
     if (part !== undefined) this.#parts[stage].push(part)
   }
 
+  addPool(pool: Pool): void {
+    this.#pools.push(pool)
+  }
+
   /** Call once the agent has started. */
   enable(role: RestartRole): void {
     const { host, restarter } = this.#deps
@@ -88,10 +98,16 @@ export class Restarts {
     })
   }
 
-  /** Call when the agent begins to leave or to stop, which takes precedence. */
-  disable(): void {
+  /**
+   * Call when the agent begins to leave or to stop, which takes precedence. Only the first call counts.
+   * @param isRestart whether a service manager is going to start the agent again
+   * @returns undefined unless the other agents have to be told. It never rejects.
+   */
+  disable(isRestart = false): Promise<unknown> | undefined {
+    if (this.#isEnding) return undefined
     this.#isEnding = true
     this.#attempt?.abort(new Error('it is shutting down'))
+    return isRestart === this.#isAnnounced ? undefined : this.#announce(isRestart)
   }
 
   async status(): Promise<RestartStatus> {
@@ -183,12 +199,22 @@ export class Restarts {
   async #finish(restarter: Restarter): Promise<void> {
     const { host, carryOver, stopAgent } = this.#deps
     const report = (error: unknown) => host.log.error('failed to finish requests', { error: messageOf(error) })
+    if (!this.#isEnding) await this.#announce(true)
     for (const parts of [this.#parts.requests, this.#parts.dns]) {
       if (!this.#isEnding) await Promise.all(parts.map((part) => part.drain?.().catch(report)))
     }
     if (this.#isEnding) return
+    // The announcement stands through the stop that follows.
+    this.#isEnding = true
     restarter.commit(carryOver.save())
     stopAgent()
+  }
+
+  #announce(isRestarting: boolean): Promise<unknown> {
+    const report = (error: unknown) =>
+      this.#deps.host.log.error('failed to tell the other agents of the restart', { error: messageOf(error) })
+    this.#isAnnounced = isRestarting
+    return Promise.all(this.#pools.map((pool) => pool.announceRestart(isRestarting).catch(report)))
   }
 }
 
