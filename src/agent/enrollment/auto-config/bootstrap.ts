@@ -11,10 +11,9 @@ import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import { textOfFile } from '../../../base/text/file-text.ts'
-import { type BackoffPolicy, backoffMs } from '../../../base/time/backoff.ts'
+import { backoffMs } from '../../../base/time/backoff.ts'
 import { meshIdText } from '../../../core/mesh/ids.ts'
 import type { Address, Disk, Host } from '../../../host/host.ts'
-import { sleep } from '../../../host/sleep.ts'
 import type { CertSigner } from '../../../host/x509/signer.ts'
 import type { AutoConfigResponse } from '../../../model/cluster/auto-config.ts'
 import type { IndexedCaRoots, IssuedCert } from '../../../model/mesh/connect-ca.ts'
@@ -24,13 +23,12 @@ import { type AutoConfigClient, withoutPort } from '../../config/blocks/auto-con
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { type DiscoverDeps, discover } from '../../network/discover/discover.ts'
 import { resolveJoin } from '../../network/gossip/addresses.ts'
+import { previousLanMembers } from '../../network/gossip/serf-snapshot.ts'
 import { type BootstrapMethod, bootstrapCall } from '../../network/tls/bootstrap-call.ts'
 import type { ExpiryMonitor } from '../../network/tls/expiry.ts'
 import type { AgentTls, AutoTlsMaterial } from '../../network/tls/tls.ts'
+import { type Attempt, attemptUntilGranted, BACKOFF } from './attempts.ts'
 import { loadAutoConfig, persistAutoConfig, settingsOf } from './persist.ts'
-
-/** 1 s to 60 s, as in Consul, and up to a quarter more, which spreads out the agents of a cluster that was down. */
-const BACKOFF: BackoffPolicy = { firstMs: 1_250, maxMs: 75_000, jitter: 0.2 }
 
 export interface BootstrapDeps {
   config: RuntimeConfig
@@ -96,30 +94,33 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     adopted = { certificate: certified, extra: { ...adopted?.extra, ...extra }, names: client.names }
   }
 
-  async function autoEncrypt(from: Search, { request: CSR, privateKey }: Csr): Promise<Offer | undefined> {
+  async function autoEncrypt({ request: CSR, privateKey }: Csr): Promise<Request> {
     const args = { Datacenter: config.datacenter, CSR, Token: tokens.forAgent() }
-    const signed = await tryServers(from, 'AutoEncrypt.Sign', args)
-    if (signed === undefined) return undefined
-    const certificate = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
-    const extra = { caPems: signed.ManualCARoots ?? [], verifyServerHostname: signed.VerifyServerHostname }
-    return { certificate, accept: () => adopt(certificate, extra) }
+    return async (call) => {
+      const signed = await call('AutoEncrypt.Sign', args)
+      const certificate = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
+      const extra = { caPems: signed.ManualCARoots ?? [], verifyServerHostname: signed.VerifyServerHostname }
+      return { certificate, accept: () => adopt(certificate, extra) }
+    }
   }
 
-  async function autoConfig(from: Search, { request: CSR, privateKey }: Csr): Promise<Offer | undefined> {
+  async function autoConfig({ request: CSR, privateKey }: Csr): Promise<Request> {
     const { datacenter: Datacenter, nodeName: Node } = config
     const JWT = await introToken(client, log)
     const args = { Datacenter, Node, Segment: '', Partition: '', ConsulToken: '', JWT, CSR }
-    const reply = await tryServers(from, 'AutoConfig.InitialConfiguration', args)
-    if (reply === undefined) return undefined
-    const received = { ...reply, Certificate: reply.Certificate && { ...reply.Certificate, PrivateKeyPEM: privateKey } }
-    return { certificate: certificateIn(received), accept: () => applyResponse(received) }
+    return async (call) => {
+      const reply = await call('AutoConfig.InitialConfiguration', args)
+      const Certificate = reply.Certificate && { ...reply.Certificate, PrivateKeyPEM: privateKey }
+      const received = { ...reply, Certificate }
+      return { certificate: certificateIn(received), accept: () => applyResponse(received) }
+    }
   }
 
   const request = client.by === 'auto_encrypt' ? autoEncrypt : autoConfig
 
   async function obtain(from: Search): Promise<AgentCertificate | undefined> {
     const csr = await makeCsr(signer, config, client)
-    const offer = await withRetry(from, () => request(from, csr))
+    const offer = await withRetry(from, () => request(csr))
     await offer.accept()
     return offer.certificate
   }
@@ -171,7 +172,8 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
       log.warn("agent's client certificate has expired")
       return obtain(search(known, signal))
     },
-    offer: async (known, signal) => request(search(known, signal), await makeCsr(signer, config, client)),
+    offer: async (known, signal) =>
+      tryOnce(search(known, signal), await request(await makeCsr(signer, config, client))),
     async renewed({ issued, roots }) {
       await adopt({ issued, roots })
       if (response === undefined) return
@@ -188,12 +190,15 @@ interface Adopted extends Pick<AutoConfigClient, 'names'> {
 }
 
 /** One search for a server that responds. */
-interface Search extends Pick<BootstrapDeps, 'host' | 'tls' | 'config' | 'finder'> {
+interface Search extends Pick<BootstrapDeps, 'host' | 'disk' | 'tls' | 'config' | 'finder'> {
   client: AutoConfigClient
   log: Log
   known: readonly string[]
   signal: AbortSignal
 }
+
+/** Asks one server for an offer. */
+type Request = (call: <M extends BootstrapMethod>(method: M, args: Args<M>) => Promise<Reply<M>>) => Promise<Offer>
 
 type Csr = Awaited<ReturnType<typeof makeCsr>>
 
@@ -201,54 +206,89 @@ function certificateIn({ Certificate: issued, CARoots: roots }: AutoConfigRespon
   return issued && roots ? { issued, roots } : undefined
 }
 
-async function withRetry(search: Search, attempt: () => Promise<Offer | undefined>): Promise<Offer> {
-  const { host, client, log, signal } = search
-  for (let failures = 1; ; failures++) {
-    try {
-      const reply = await attempt()
-      if (reply !== undefined) return reply
-      const what = client.by === 'auto_config' ? 'No server' : 'No servers'
-      if (!signal.aborted) log.error(`${what} successfully responded to the ${client.by.replace('_', '-')} request`)
-    } catch (error) {
-      log.error(messageOf(error))
-    }
-    if (!signal.aborted) await sleep(host, backoffMs(BACKOFF, failures, host.random.float()), signal)
-    if (!signal.aborted) continue
-    log.info('interrupted while requesting the initial configuration from the servers')
-    throw new Error(`interrupted during ${client.by}`)
-  }
+/** @param prepare is called for each round, since the token may have changed */
+async function withRetry(search: Search, prepare: () => Promise<Request>): Promise<Offer> {
+  const { host, disk, client, log } = search
+  const lookUp = spacedLookups(search)
+  // Gossip reports a snapshot that cannot be read.
+  const previous = await previousLanMembers(disk, true).catch(() => [])
+  const what = client.by === 'auto_config' ? 'No server' : 'No servers'
+  const noResponse = `${what} successfully responded to the ${client.by.replace('_', '-')} request`
+  const offer = await attemptUntilGranted(
+    {
+      host,
+      members: previous.length,
+      async *round(signal) {
+        yield* attempts({ ...search, signal }, await prepare(), lookUp)
+      },
+      onRoundFailed: (error) => log.error(error === undefined ? noResponse : messageOf(error)),
+    },
+    search.signal,
+  )
+  if (offer !== undefined) return offer
+  log.info('interrupted while requesting the initial configuration from the servers')
+  throw new Error(`interrupted during ${client.by}`)
 }
 
-async function tryServers<M extends BootstrapMethod>(
-  search: Search,
-  method: M,
-  args: Args<M>,
-): Promise<Reply<M> | undefined> {
-  const { host, tls, config, log, signal } = search
-  for await (const address of addresses(search)) {
-    if (signal.aborted) return undefined
-    const addr = joinHostPort(address.host, address.port)
-    log.debug(`making ${method} RPC`, { addr })
-    try {
-      const { datacenter, bindAddr } = config
-      return await bootstrapCall({ host, tls, datacenter, bindAddr }, address, method, args, signal)
-    } catch (error) {
-      if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
-    }
+async function tryOnce(search: Search, request: Request): Promise<Offer | undefined> {
+  const { signal } = search
+  for await (const { send } of attempts(search, request, spacedLookups(search))) {
+    if (signal.aborted) break
+    const offer = await send(signal, () => {}).catch(() => undefined)
+    if (offer !== undefined) return offer
   }
   return undefined
 }
 
+/** Each attempt logs its own failure. */
+async function* attempts(search: Search, request: Request, lookUp: LookUp): AsyncGenerator<Attempt<Offer>> {
+  const { host, tls, config, log } = search
+  const { datacenter, bindAddr } = config
+  for await (const address of addresses(search, lookUp)) {
+    const addr = joinHostPort(address.host, address.port)
+    const send: Attempt<Offer>['send'] = (signal, onConnected) =>
+      request(async (method, args) => {
+        log.debug(`making ${method} RPC`, { addr })
+        try {
+          return await bootstrapCall({ host, tls, datacenter, bindAddr, onConnected }, address, method, args, signal)
+        } catch (error) {
+          if (!signal.aborted) log.error(`${method} RPC failed`, { addr, error: messageOf(error) })
+          throw error
+        }
+      })
+    yield { address: addr, send }
+  }
+}
+
 /** Lookups start only if none of the known servers responds. */
-async function* addresses(search: Search): AsyncGenerator<Address> {
-  const { host, client, finder, known, signal } = search
+async function* addresses(search: Search, lookUp: LookUp): AsyncGenerator<Address> {
+  const { client, finder, known, signal } = search
   if (finder !== undefined && client.by === 'auto_encrypt') {
     for await (const address of finder.addresses(signal)) yield* resolve(search, [address])
     return
   }
   yield* resolve(search, known)
-  for await (const batch of discover(client.servers, { host, cluster: client.by, signal })) {
+  for await (const batch of lookUp(signal)) {
     yield* resolve(search, client.by === 'auto_encrypt' ? batch.map(withoutPort) : batch)
+  }
+}
+
+type LookUp = (signal: AbortSignal) => AsyncIterable<readonly string[]>
+
+/** Yields the configured servers. A cloud's API has rate limits, so between its lookups the last result is used. */
+function spacedLookups({ host, client }: Search): LookUp {
+  let found: (readonly string[])[] = []
+  let lookups = 0
+  let nextAt = Number.NEGATIVE_INFINITY
+  return async function* (signal) {
+    if (host.now() < nextAt) return yield* found
+    nextAt = host.now() + backoffMs(BACKOFF, ++lookups, 0)
+    const batches: typeof found = []
+    found = batches
+    for await (const batch of discover(client.servers, { host, cluster: client.by, signal })) {
+      batches.push(batch)
+      yield batch
+    }
   }
 }
 

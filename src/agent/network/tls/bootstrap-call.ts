@@ -21,6 +21,8 @@ export interface BootstrapCallDeps {
   tls: Pick<AgentTls, 'secureBootstrap'>
   datacenter: string
   bindAddr: string
+  /** Called after the TLS handshake. */
+  onConnected?(): void
 }
 
 /** Timeout of a bootstrap connection; covers the handshake, an election and the signing. */
@@ -29,7 +31,7 @@ const DIAL_MS: Millis = 10_000
 
 /** Rejects with `ConsulError` for an error response, and with `ConnectionLost` if there is no response. */
 export async function bootstrapCall<M extends BootstrapMethod>(
-  { host, tls, datacenter, bindAddr }: BootstrapCallDeps,
+  { host, tls, datacenter, bindAddr, onConnected }: BootstrapCallDeps,
   address: Address,
   method: M,
   args: Args<M>,
@@ -49,6 +51,7 @@ export async function bootstrapCall<M extends BootstrapMethod>(
     const conn = await tls.secureBootstrap(plain, datacenter).catch((error: unknown) => {
       throw lost('establishing connection', error, false)
     })
+    onConnected?.()
     const codec = METHOD_CODECS[method]
     const reader = new ResponseReader()
     return await new Promise<Reply<M>>((resolve, reject) => {
