@@ -53,7 +53,7 @@ export async function start({ unit, hasSystemd, boundUnits }: Plan): Promise<voi
   // After failed attempts, systemd would wait for its timer, or refuse because of the limit of starts.
   if ((await propertiesOf(unit, ['SubState'])).SubState === 'auto-restart') await stopAlone(unit)
   await systemctl('reset-failed', unit).catch(() => '')
-  await systemctl('start', '--no-block', unit, ...boundUnits)
+  for (const each of [unit, ...boundUnits]) await systemctl('start', '--no-block', each)
 }
 
 export async function release({ unit, hasSystemd }: Pick<Plan, 'unit' | 'hasSystemd'>): Promise<void> {

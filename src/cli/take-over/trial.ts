@@ -44,10 +44,13 @@ export async function trialFailure({
     format: HANDOVER_FORMAT,
     identity: {},
     given: undefined,
-    listeners: heldPorts.map((port) => {
-      const address = { host: ANY_IPV4, port }
-      return { fd: -1, network: 'stream', requested: address, bound: address }
-    }),
+    // These ports are in use, but no listener is handed over, so the permission to bind them is still checked.
+    listeners: heldPorts.map((port) => ({
+      fd: -1,
+      network: 'stream',
+      requested: { host: '', port: 0 },
+      bound: { host: ANY_IPV4, port },
+    })),
   }
   const introToken = launch.env.CONSUL_INTRO_TOKEN
   const fromScript = [

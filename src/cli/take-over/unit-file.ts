@@ -6,6 +6,8 @@
 export type Directive = readonly [key: string, value: string]
 export type Environment = Readonly<Record<string, string>>
 
+/** systemd's spellings, which are not Go's. */
+const TRUE_WORDS = ['1', 'y', 'yes', 't', 'true', 'on']
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', s: ' ', t: '\t' }
 
 /** @param texts the unit file and its drop-ins, in the order in which systemd applies them */
@@ -51,7 +53,7 @@ export function settingOf(directives: readonly Directive[], key: string): string
 }
 
 export function isEnabled(directives: readonly Directive[], key: string): boolean {
-  return /^(1|y|yes|t|true|on)$/i.test(settingOf(directives, key))
+  return TRUE_WORDS.includes(settingOf(directives, key).toLowerCase())
 }
 
 /** Replaces the specifiers that derive from the unit's name. The others stay, as does `%%`. */

@@ -21,7 +21,7 @@ import { namespace } from './isolated-root.ts'
 const SERVICE = `unit=/usr/share/proconsul/consul.service
 eval "$(sed -n 's/^Environment=//p' $unit)"
 for file in $(sed -n 's/^EnvironmentFile=-//p' $unit); do
-  if [ -e $file ]; then . $file; fi
+  if [ -e $file ]; then set -a; . $file; fi
 done
 shift
 eval "exec $(sed -n 's/^ExecStart=//p' $unit) \\"\\$@\\""
@@ -42,7 +42,8 @@ const CONSUL = debianArchive({
   fields: { Package: 'consul', Version: '1.16.4-1', Architecture: 'all', Maintainer: 'Nobody', Description: 'Consul' },
   files: {
     '/usr/bin/consul': '#!/bin/sh\necho the other\n',
-    '/lib/systemd/system/consul.service': '[Service]\nExecStart=/usr/bin/consul\n',
+    '/lib/systemd/system/consul.service':
+      '[Service]\nUser=consul\nExecStart=/usr/bin/consul agent -config-dir=/etc/consul.d\n',
     '/etc/consul.d/consul.hcl': 'data_dir = "/opt/consul"\n',
   },
   control: {

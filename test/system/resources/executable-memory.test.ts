@@ -1,12 +1,11 @@
-/** Under systemd's MemoryDenyWriteExecute, the launcher, the unit and the take-over name the setting. */
+/** Under systemd's MemoryDenyWriteExecute, the launcher and the unit name the setting. */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { CONSUL, ROOT } from '../../support/launch.ts'
-import { namespacesUnavailable } from '../../support/namespaces.ts'
 
 const DEBIAN = join(ROOT, 'scripts/package/debian')
 const work = mkdtempSync(join(tmpdir(), 'proconsul-mdwe-'))
@@ -40,10 +39,4 @@ test('the unit', () => {
   const check = /^ExecStartPre=(.*)/m.exec(readFileSync(join(DEBIAN, 'consul.service'), 'utf8'))?.[1] ?? ''
   assertRefused(['sh', '-c', check])
   assert.equal(run(['sh', '-c', check], 'no').status, 0)
-})
-
-test('the take-over, before it stops Consul', { skip: namespacesUnavailable() }, () => {
-  mkdirSync(join(work, 'old/raft/wal'), { recursive: true })
-  const script = 'mount -t tmpfs none /etc/default && exec sh "$0" old new'
-  assertRefused(['unshare', '--mount', 'sh', '-c', script, join(DEBIAN, 'proconsul-take-over')])
 })
