@@ -64,7 +64,7 @@ export function layouts(role: Role): void {
       test(layout.name, { skip: layout.missing, timeout: 900_000 }, async (t) => {
         const scene = await openScene(t, layout, role)
         const { machine, sh, run, succeeds, serves, pid, files } = scene
-        const nodeId = () => sh(`curl -sSf ${LOCAL}/agent/self | grep -o '"NodeID": *"[^"]*"' | sort -u`)
+        const nodeId = async () => JSON.parse(await sh(`curl -sSf ${LOCAL}/agent/self`)).Config.NodeID
         await serves('consul')
         const before = { pid: await pid(), id: await nodeId(), unit: await sh(`cat ${layout.unitFile}`) }
 
