@@ -57,6 +57,11 @@ export interface Agent extends Caller {
   /** Reloads the configuration and applies the reloadable settings. If it is invalid, rejects and changes nothing. */
   reload(): Promise<void>
   /** Closes the listeners and releases the data directory. Acknowledged writes are preserved. Idempotent. */
+  stop(): Promise<void>
+}
+
+/** Adds what only `consul agent` uses, and embedders do not see. */
+export interface StartedAgent extends Agent {
   stop(options?: StopOptions): Promise<void>
 }
 
@@ -102,7 +107,7 @@ export async function startAgentOn(
   initialConfig: RuntimeConfig,
   baseHost: Host,
   options: StartOptions = {},
-): Promise<Agent> {
+): Promise<StartedAgent> {
   const hideSecrets = ({ settings }: RuntimeConfig) => {
     for (const secret of secretsIn(settings)) baseHost.log.secrets.hide(secret)
   }
