@@ -8,7 +8,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { buildPackages, writeLicences, writeSums } from './package/build.ts'
-import { KINDS, selected } from './package/kinds.ts'
+import { defaultKinds, KINDS, selected } from './package/kinds.ts'
 import { isInstalled, PLATFORMS, ROOT } from './package/platforms.ts'
 
 const { values, positionals } = parseArgs({
@@ -19,7 +19,7 @@ const { all } = values
 const OUT = resolve(values.out ?? join(ROOT, 'packages'))
 const unknown = positionals.filter((word) => ![...PLATFORMS, ...KINDS].some(({ name }) => name === word))
 const platforms = selected(PLATFORMS, positionals, all ? PLATFORMS : PLATFORMS.filter(isInstalled))
-const kinds = selected(KINDS, positionals, all ? KINDS : KINDS.slice(0, 1))
+const kinds = selected(KINDS, positionals, all ? defaultKinds(positionals) : KINDS.slice(0, 1))
 const wanted = platforms.filter((platform) => kinds.some((kind) => kind.isFor(platform)))
 if (unknown.length > 0 || wanted.length === 0) {
   const names = [...PLATFORMS, ...KINDS].map(({ name }) => name)

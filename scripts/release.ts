@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Artifact, buildPackages, sumOf, writeBeside, writeLicences, writeSums } from './package/build.ts'
-import { KINDS, selected } from './package/kinds.ts'
+import { defaultKinds, KINDS, selected } from './package/kinds.ts'
 import { libraries } from './package/licences.ts'
 import { isInstalled, MANIFEST, PLATFORMS, ROOT } from './package/platforms.ts'
 import { type Inventory, inventoryOf, sbomOf } from './release/sbom.ts'
@@ -27,8 +27,8 @@ if (values.help) {
 const OUT = resolve(values.out ?? join(ROOT, 'packages'))
 const withNpm = positionals.length === 0 || positionals.includes('npm')
 const platforms = selected(PLATFORMS, positionals)
-const kinds = selected(KINDS, positionals, positionals.includes('npm') ? [] : KINDS).filter((kind) =>
-  platforms.some(kind.isFor),
+const kinds = selected(KINDS, positionals, positionals.includes('npm') ? [] : defaultKinds(positionals)).filter(
+  (kind) => platforms.some(kind.isFor),
 )
 
 const problem = argumentProblem()

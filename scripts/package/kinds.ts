@@ -27,6 +27,14 @@ export const KINDS: readonly Kind[] = [
   { name: 'image', isFor: isLinux, lacks: lacksDebian, pack: image },
 ]
 
+/** All kinds. A build that has not asked for the RPM by name goes on without rpmbuild, and says so. */
+export function defaultKinds(names: readonly string[]): readonly Kind[] {
+  const missing = KINDS.some(({ name }) => names.includes(name)) ? undefined : lacksRpmbuild()
+  if (missing === undefined) return KINDS
+  console.error(`Warning: no RPM is built, since ${missing}`)
+  return KINDS.filter(({ name }) => name !== 'rpm')
+}
+
 /** @returns the platforms or kinds that the arguments name, or else the defaults */
 export function selected<T extends { name: string }>(
   list: readonly T[],
