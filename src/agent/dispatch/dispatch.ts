@@ -20,7 +20,7 @@ import { dispatchMeters } from '../telemetry/meters.ts'
 import type { FeatureGate } from './feature-gate.ts'
 import { type ClaimOf, claims, watchQueue } from './gate/overload.ts'
 import type { Freshness } from './reads/freshness.ts'
-import { acceptsUnknownAge, makeFreshness, statusOf } from './reads/freshness.ts'
+import { makeFreshness, type ReplicaStatus, readRoute, statusOf } from './reads/freshness.ts'
 import { selectionWatcher, type WatchSelection } from './reads/ignored-selection.ts'
 import { LocalReads } from './reads/local-reads.ts'
 import { globalUsage, isGlobalUsage } from './reads/usage.ts'
@@ -65,6 +65,7 @@ export interface DispatchDeps extends LocalWritesDeps {
 
 export class Dispatch implements Caller {
   readonly #deps: DispatchDeps
+  readonly #status: ReplicaStatus
   readonly #freshness: Freshness
   readonly #leader: LeaderCalls
   readonly #meters: DispatchMeters
@@ -76,15 +77,20 @@ export class Dispatch implements Caller {
   readonly #watchSelection: WatchSelection
   #handlers: Handlers | undefined
   #immediate: ImmediateHandlers = {}
+  /** See `ReplicaStatus`. */
+  #hasWaitedInVain = false
 
   constructor(deps: DispatchDeps) {
     const { host, config, store, replica, resolveToken, pool, env } = deps
     this.#deps = deps
-    this.#freshness = makeFreshness(host, statusOf(replica))
+    this.#status = { ...statusOf(replica), hasWaitedInVain: () => this.#hasWaitedInVain }
+    this.#freshness = makeFreshness(host, this.#status)
     replica.onRole(({ leader }) => {
-      if (leader !== null) this.#freshness.serveWithoutLeader(false)
+      if (leader !== null) this.#hasWaitedInVain = false
     })
-    deps.condition?.onMajority(() => this.#freshness.serveWithoutLeader(false))
+    deps.condition?.onMajority(() => {
+      this.#hasWaitedInVain = false
+    })
     this.#leader = makeLeaderCalls({ host, config, replica, pool, condition: deps.condition, writes: deps.writes })
     this.#meters = dispatchMeters(host.metrics)
     this.#reads = new LocalReads({
@@ -162,7 +168,7 @@ export class Dispatch implements Caller {
     if (definition.kind === 'handler') return this.#peekHandler(method, args)
     if (definition.kind === 'write') return undefined
     const options = args as QueryOptions
-    if (!(this.#leader.ready || this.#freshness.canServeStale(method, options))) return undefined
+    if (!this.#leader.ready && readRoute(method, options, this.#status) !== 'local') return undefined
     if (this.#freshness.needsQuorum(options) || remoteDatacenter(args, config.datacenter) !== undefined)
       return undefined
     const use = requestUse(method, args)
@@ -197,11 +203,10 @@ export class Dispatch implements Caller {
   }
 
   #routeRead<M extends Method>(method: M, args: Args<M>, context: CallContext, runLocal: RunLocal<M>) {
-    if (this.#freshness.canServeStale(method, args as QueryOptions)) return runLocal(args, context)
-    const { replica } = this.#deps
-    // Without a snapshot, a restarted server's state is empty, and would report every service and token as missing.
+    const route = readRoute(method, args as QueryOptions, this.#status)
+    if (route === 'local') return runLocal(args, context)
     const reply =
-      acceptsUnknownAge(method, args as QueryOptions, replica) && replica.status().appliedIndex > 0
+      route === 'leader-or-local'
         ? this.#forwardStaleRead(method, args, context, runLocal)
         : this.#leader.call(method, args, context, runLocal)
     return this.#leader.ready ? reply : this.#watchSelection(method, args, reply)
@@ -230,7 +235,7 @@ export class Dispatch implements Caller {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
       // The snapshot may be hours old, and an election takes only seconds.
       if (stall === undefined && condition?.expectsLeader()) throw error
-      this.#freshness.serveWithoutLeader(true)
+      this.#hasWaitedInVain = true
       return runLocal(args, context)
     }
   }
@@ -246,7 +251,7 @@ export class Dispatch implements Caller {
     }
     const needsLeader =
       server === 'leader' ||
-      (server === 'leader-unless-stale' && !this.#freshness.canServeStale(method, args as QueryOptions))
+      (server === 'leader-unless-stale' && readRoute(method, args as QueryOptions, this.#status) !== 'local')
     return needsLeader ? this.#atConfirmedLeader(method, args, context, runLocal) : runLocal(context)
   }
 

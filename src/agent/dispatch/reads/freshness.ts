@@ -12,8 +12,6 @@ import type { Method, Reply } from '../../../model/rpc.ts'
 import type { Replica } from '../../raft/replica.ts'
 
 export interface Freshness {
-  /** The request allows a stale read and this server can serve one. */
-  canServeStale(method: Method, args: QueryOptions): boolean
   /** Leadership must be confirmed by a quorum before the read. */
   needsQuorum(args: QueryOptions): boolean
   /** See `stateFreshAt`. */
@@ -27,11 +25,6 @@ export interface Freshness {
   withMeta<M extends Method>(found: unknown, args: QueryOptions, ageMin?: Nanos): Reply<M>
   /** Sets the query metadata of a response that has no index. It gets the lowest one, as in Consul. */
   withContact<M extends Method>(found: FoundOnce<M>, args: QueryOptions): Reply<M>
-  /**
-   * Allows stale reads from the local state while no leader is known. That state may lack entries from before the
-   * server's restart.
-   */
-  serveWithoutLeader(allowed: boolean): void
 }
 
 /** What a read needs to know about this server's Raft replica. */
@@ -40,6 +33,10 @@ export interface ReplicaStatus extends Pick<Replica, 'leaseHolds' | 'isCaughtUp'
   knowsLeader(): boolean
   /** Absent in worker threads, which serve nothing during a stall. */
   lacksOnlyData?(): boolean
+  /** Whether it has applied a snapshot or an entry. Needed only by a server that can forward reads. */
+  hasState?(): boolean
+  /** A stale read has waited in vain for a leader, and neither one nor a majority of the voters has appeared since. */
+  hasWaitedInVain?(): boolean
 }
 
 export function statusOf(replica: Replica): ReplicaStatus {
@@ -49,13 +46,32 @@ export function statusOf(replica: Replica): ReplicaStatus {
     isCaughtUp,
     freshUntil,
     lacksOnlyData,
+    hasState: () => replica.status().appliedIndex > 0,
     isLeader: () => role().leading,
     knowsLeader: () => role().leader !== null,
   }
 }
 
+/**
+ * Where a server sends a read. A stale one must not go back in time, so a restarted server first has to catch up with
+ * its own log. If no leader comes, its state is better than none, although it may lack entries from before the restart.
+ * @returns `leader-or-local` if the read waits briefly for a leader, and is served locally if none is expected
+ */
+export function readRoute(
+  method: Method,
+  args: QueryOptions,
+  replica: Pick<ReplicaStatus, 'isCaughtUp' | 'lacksOnlyData' | 'hasState' | 'hasWaitedInVain'>,
+): 'local' | 'leader-or-local' | 'leader' {
+  if (args.AllowStale !== true) return 'leader'
+  if (replica.isCaughtUp()) return 'local'
+  if (!acceptsUnknownAge(method, args, replica)) return 'leader'
+  if (replica.hasWaitedInVain?.()) return 'local'
+  // An empty state would report every service and token as missing.
+  return replica.hasState?.() ? 'leader-or-local' : 'leader'
+}
+
 /** Whether a restarted or stalled server may serve the read from its state while there is no leader. */
-export function acceptsUnknownAge(
+function acceptsUnknownAge(
   method: Method,
   { AllowStale, MaxStaleDuration }: QueryOptions,
   replica: Pick<ReplicaStatus, 'lacksOnlyData'>,
@@ -81,8 +97,6 @@ export function stateAge(host: Pick<Host, 'now'>, replica: Pick<ReplicaStatus, '
 }
 
 export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): Freshness {
-  let leaderless = false
-
   /** A read that is not stale has had a lease or a quorum. */
   const lastContact = ({ AllowStale }: QueryOptions, ageMin: Nanos = 0) =>
     AllowStale ? Math.max(ageMin, stateAge(host, replica)) : 0
@@ -96,26 +110,18 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): 
     return found as Reply<M>
   }
 
-  /** A stale read must not go back in time, so a restarted server first has to catch up with its own log. */
-  function canServeStale(method: Method, args: QueryOptions): boolean {
-    return (
-      args.AllowStale === true && (replica.isCaughtUp() || (leaderless && acceptsUnknownAge(method, args, replica)))
-    )
-  }
-
   /** A response served from incomplete state reports no known leader. */
   function knowsLeader(): boolean {
-    return replica.knowsLeader() && (!leaderless || replica.isCaughtUp())
+    return replica.knowsLeader() && (!replica.hasWaitedInVain?.() || replica.isCaughtUp())
   }
 
   /** A leader serves reads locally while its lease is valid. Otherwise, and for consistent reads, it needs a quorum. */
   function needsQuorum(args: QueryOptions): boolean {
-    const isStale = args.AllowStale === true && (leaderless || replica.isCaughtUp())
+    const isStale = args.AllowStale === true && (replica.isCaughtUp() || replica.hasWaitedInVain?.())
     return args.RequireConsistent === true || !(isStale || replica.leaseHolds())
   }
 
   return {
-    canServeStale,
     needsQuorum,
     freshAt: () => stateFreshAt(host, replica),
     age: () => stateAge(host, replica),
@@ -127,8 +133,5 @@ export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): 
         LastContact: lastContact(args),
         KnownLeader: knowsLeader(),
       }) as Reply<M>,
-    serveWithoutLeader(allowed) {
-      leaderless = allowed
-    },
   }
 }

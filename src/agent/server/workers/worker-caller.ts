@@ -16,7 +16,7 @@ import type { ResolveToken } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { type CallMeterDeps, callMeter } from '../../dispatch/gate/call-meter.ts'
 import { makeGate } from '../../dispatch/gate/gate.ts'
-import { makeFreshness } from '../../dispatch/reads/freshness.ts'
+import { makeFreshness, readRoute } from '../../dispatch/reads/freshness.ts'
 import { LocalReads, type ReadDefinition } from '../../dispatch/reads/local-reads.ts'
 import { mayWatchLock } from '../../dispatch/reads/lock-watches.ts'
 import { remoteDatacenter } from '../../dispatch/routing.ts'
@@ -95,7 +95,7 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
       return false
     // The main thread ends the watch of a lock in time, also after a change of leader.
     if (mayWatchLock(method, args) && isWaitingRead(args)) return false
-    return status.isReady() || freshness.canServeStale(method, args as QueryOptions)
+    return status.isReady() || readRoute(method, args as QueryOptions, status) === 'local'
   }
 
   return {
