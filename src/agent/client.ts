@@ -185,7 +185,7 @@ function startSources({ config, carryOver, disposables }: NodeDeps, deps: Source
     const gone = event !== 'join' && event !== 'update'
     if (member.foreign !== undefined) streams?.onForeignServer()
     streams?.onServerEvent(server, gone)
-    if (!gone) void router.rejoin.catalogUpdated().then(() => watched.retry())
+    if (!gone) void router.contact.healed().then(() => watched.retry())
   })
   return { sources, watched }
 }

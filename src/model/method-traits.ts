@@ -36,6 +36,8 @@ export interface Traits<M extends Method = Method> {
   readonly isAuthoritative: boolean
   /** The result depends only on the state, the arguments and the token, and callers never modify it. */
   readonly isShareable: boolean
+  /** The result says which instances are healthy, so it is wrong while the servers still describe a partition. */
+  readonly readsHealth: boolean
   /** In a mixed cluster, any server that has the method acts for all, so an agent tries the next if one lacks it. */
   readonly actsForAll: boolean
   /**
@@ -118,11 +120,14 @@ const READ = {
   isLogin: false,
   isAuthoritative: false,
   isShareable: false,
+  readsHealth: false,
   actsForAll: false,
   keepsLock: false,
   changes: undefined,
 } as const
 const SHAREABLE_READ = { ...READ, isShareable: true, direct: 'when-busy' } as const
+const HEALTH_READ = { ...SHAREABLE_READ, readsHealth: true } as const
+const DUMP = { ...READ, readsHealth: true } as const
 const AUTHORITATIVE_READ = { ...READ, isAuthoritative: true } as const
 const LEADER_READ = { ...READ, server: 'leader', retry: 'never' } as const
 const LOCAL_READ = { ...READ, server: 'any', retry: 'never' } as const
@@ -188,11 +193,11 @@ const READS = {
   'FederationState.Get': READ,
   'FederationState.List': AUTHORITATIVE_READ,
   'FederationState.ListMeshGateways': READ,
-  'Health.ChecksInState': { ...SHAREABLE_READ, direct: 'always' },
-  'Health.NodeChecks': SHAREABLE_READ,
-  'Health.ServiceChecks': SHAREABLE_READ,
+  'Health.ChecksInState': { ...HEALTH_READ, direct: 'always' },
+  'Health.NodeChecks': HEALTH_READ,
+  'Health.ServiceChecks': HEALTH_READ,
   // What DNS reads is urgent. A server cannot tell a client agent's DNS queries from its other ones.
-  'Health.ServiceNodes': { ...SHAREABLE_READ, isUrgent: always },
+  'Health.ServiceNodes': { ...HEALTH_READ, isUrgent: always },
   'Intention.Check': READ,
   'Intention.Get': READ,
   'Intention.List': AUTHORITATIVE_READ,
@@ -202,15 +207,15 @@ const READS = {
   'Internal.ExportedPeeredServices': READ,
   'Internal.ExportedServicesForPeer': READ,
   'Internal.GatewayIntentions': READ,
-  'Internal.GatewayServiceDump': READ,
+  'Internal.GatewayServiceDump': DUMP,
   'Internal.HealthHistory': READ,
   'Internal.IntentionUpstreams': READ,
   'Internal.IntentionUpstreamsDestination': READ,
   'Internal.ListImports': READ,
-  'Internal.NodeDump': { ...READ, direct: 'always' },
+  'Internal.NodeDump': { ...DUMP, direct: 'always' },
   'Internal.NodeInfo': SHAREABLE_READ,
   'Internal.PeeredUpstreams': READ,
-  'Internal.ServiceDump': { ...READ, direct: 'always' },
+  'Internal.ServiceDump': { ...DUMP, direct: 'always' },
   'Internal.ServiceGateways': READ,
   'Internal.ServiceTopology': READ,
   'KVS.Changes': READ,
@@ -231,7 +236,7 @@ const READS = {
   'Peering.Read': READ,
   'Peering.TrustBundleListByService': READ,
   'Peering.TrustBundleRead': READ,
-  'PreparedQuery.Execute': { ...READ, isUrgent: always },
+  'PreparedQuery.Execute': { ...READ, readsHealth: true, isUrgent: always },
   'PreparedQuery.ExecuteRemote': READ,
   'PreparedQuery.Explain': READ,
   'PreparedQuery.Get': READ,

@@ -30,7 +30,7 @@ function describe(effect: HealthEffect): string {
 /** @param script inputs with their times. Only server a misbehaves, and only it may be watched */
 function transcript(behavior: Behavior, isWatched: boolean, script: [number, HealthInput][], until: number): string[] {
   const of = () => SERVERS
-  const topology = { all: of, of, responsive: of, isSteady: () => true }
+  const topology = { all: of, alternatives: of, responsive: of, isSteady: () => true }
   const watched = (address: string) => isWatched && address === 'a'
   const core = new ServerHealth(
     0,
@@ -170,7 +170,7 @@ for (const [name, [behavior, isWatched, script, until, expected]] of Object.entr
 
 test('a server whose connection has gone silent has no known age until it responds again', () => {
   const of = () => SERVERS
-  const topology = { all: of, of, responsive: of, isSteady: () => true, isWatched: () => true }
+  const topology = { all: of, alternatives: of, responsive: of, isSteady: () => true, isWatched: () => true }
   const core = new ServerHealth(0, topology, { pollMs: 4_500, quorumLossMs: 13_000, holdMs: 7_000 })
   core.step(0, { kind: 'probed', address: 'a', status: statusOf('healthy', 0) })
   core.step(800, { kind: 'suspect', server: A })

@@ -85,9 +85,9 @@ export type HealthEffect =
 export interface Topology {
   /** The servers among which this agent chooses. Others can be probed, but are never reviewed. */
   all(): readonly ServerInfo[]
-  /** In the order of preference. */
-  of(datacenter: string): readonly ServerInfo[]
-  /** Like `of`, but servers that are silent at this moment come last. */
+  /** The servers to which watches may move, in the order of preference. Failed ones are passed over. */
+  alternatives(datacenter: string): readonly ServerInfo[]
+  /** In the order of preference, but servers that are silent at this moment come last. */
   responsive(datacenter: string): readonly ServerInfo[]
   /** Whether a blocking query or stream waits for the server. */
   isWatched(address: string): boolean
@@ -270,7 +270,7 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     const tracked = this.#tracked(server.address)
     if (tracked.review.state === 'leaving' || !this.#topology.isWatched(server.address)) return
     const candidates = this.#topology
-      .of(server.datacenter)
+      .alternatives(server.datacenter)
       .filter((each) => !each.failed && !this.#wasSuspect(now, each) && this.#topology.isSteady(each.address))
     if (candidates.length === 0) return
     tracked.review = { state: 'leaving' }
@@ -298,7 +298,7 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
       return
     }
     const others = this.#topology
-      .of(server.datacenter)
+      .alternatives(server.datacenter)
       .filter((each) => each.address !== server.address && !each.failed)
     const steady = others.filter((each) => !this.#wasSuspect(now, each))
     // A leader that keeps falling silent makes its followers lag, and is no better than they are.

@@ -6,6 +6,7 @@ import type { AclChanges } from '../../../model/acl/methods.ts'
 import type { Method } from '../../../model/rpc.ts'
 import { responseError } from '../../network/rpc/pool.ts'
 import { type ChangeWatcherDeps, watchAclChanges } from './acl-watcher.ts'
+import { PLAIN_ROUTING } from './router.testing.ts'
 
 test('skips Consul, falls back silently from an older Proconsul, and starts over after a lost call', async () => {
   const servers = ['consul', 'older', 'current'].map((name) => ({ name, address: name, proconsul: name !== 'consul' }))
@@ -18,7 +19,7 @@ test('skips Consul, falls back silently from an older Proconsul, and starts over
   const deps = {
     datacenter: 'dc1',
     area: 'lan',
-    router: { of: () => servers },
+    router: { of: () => servers, contact: PLAIN_ROUTING.contact },
     pools: { onMember() {} },
     log: makeLog(
       'test',

@@ -31,7 +31,7 @@ export interface ChangeWatcherDeps {
   pool: Pick<Pool, 'call'>
   pools: Pick<Pools, 'onMember'>
   area: 'lan' | 'wan'
-  router: Pick<Router, 'of'>
+  router: Pick<Router, 'of' | 'contact'>
   log: Log
 }
 
@@ -55,7 +55,7 @@ export function watchAclChanges(deps: ChangeWatcherDeps, onChanges: AclChangeLis
 
   const watch = watchQuery(host, POLICIES.aclChanges, {
     notBefore() {
-      server = chooseServer()
+      server = router.contact.actionFor('new-watch') === 'refuse' ? undefined : chooseServer()
       return server === undefined ? host.now() + RETRY_MS : undefined
     },
     read(_, signal) {

@@ -27,7 +27,6 @@ import { inDatacenter } from '../routing.ts'
 import type { IdentifiedWrites } from '../writes/identified-writes.ts'
 import { isNoLeader, QUORUM_LOSS_MS, waitMsOf, withRemainingWait } from './hold.ts'
 import { LeaderRoute } from './leader-route.ts'
-import { catalogWaitMs, readsHealth } from './rejoin-hold.ts'
 import { callWithRetries, forwarded, type RetryDeps, type Route } from './retry.ts'
 import type { Router } from './router.ts'
 
@@ -42,7 +41,7 @@ export interface ClientDispatchDeps {
   pool: Pick<Pool, 'call' | 'link'>
   /** Takes the place of the pool for the reads that callers can share (rpc/shared-reads.ts). */
   sharedReads: Pick<Pool, 'call'>
-  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum' | 'monitor' | 'rejoin'>
+  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum' | 'needsProbe' | 'monitor' | 'contact'>
   /** RPC rate limit. Every attempt counts. */
   limit: TokenBucket
   log: Log
@@ -63,7 +62,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
   const leaderRoute = new LeaderRoute({ host, datacenter: config.datacenter, pool })
   const quorumAt = () => router.monitor.evidence(config.datacenter).quorumAt
-  const hasLiveServer = () => router.responsive(config.datacenter).some(({ failed }) => !failed)
+  const hasLiveServer = () => router.responsive(config.datacenter).some((server) => !router.needsProbe(server))
   let stopped = false
   let { rpcClientTimeout } = config
   deps.onReload((reloaded) => {
@@ -93,21 +92,23 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   function routeOf<M extends Method>(features: Gate | undefined, method: M, args: Args<M>): Route<M, ServerInfo> {
     const options = args as QueryOptions & ToDatacenter
     const use = requestUse(method, args)
-    const transport = traitsOf(method).isShareable ? sharedReads : pool
+    const { isShareable, readsHealth } = traitsOf(method)
+    const transport = isShareable ? sharedReads : pool
     let servers: readonly ServerInfo[] = []
     let tries = 0
     /** How many servers lack the method. They keep their place in the router's list. */
     let lacking = 0
     let timeoutMs: Millis = 0
+    let neededProbe = false
     let reported: unknown
 
     function choose(): ServerInfo | Promise<ServerInfo> {
       if (stopped) throw new ConsulError('shutting-down')
-      const joining = router.rejoin.joining()
+      const joining = router.contact.joining()
       if (joining !== undefined) return joining.then(choose)
       servers = router.responsive(config.datacenter)
       const leader = tries++ === 0 ? leaderRoute.serverFor(method, options, servers) : undefined
-      const server = leader ?? servers[lacking] ?? servers[0]
+      const server = leader && !router.needsProbe(leader) ? leader : (servers[lacking] ?? servers[0])
       if (server === undefined) throw new ConsulError('no-servers')
       const refusal = use && features?.check(use, options)
       if (refusal !== undefined) return refusal
@@ -127,10 +128,11 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         // As in Consul, less than a millisecond means no timeout.
         const ownMs = rpcClientTimeout >= 1 ? rpcClientTimeout : Number.POSITIVE_INFINITY
         timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? ownMs
+        neededProbe = router.needsProbe(server)
         const attempt = (to: ServerInfo) => {
           if (to !== server) checkRateLimit()
           const send = (sent: Args<M>) => transport.call(to.address, method, sent, { signal, age, writeId, timeoutMs })
-          return readsHealth(method, options, config.datacenter)
+          return readsHealth && options.Datacenter === config.datacenter
             ? readHealth(deps, request, { signal, age }, send)
             : send(request)
         }
@@ -145,7 +147,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
         // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
         // One that has returned during this attempt is waited for like any other.
-        if (server.failed && tries >= servers.length && failure === 'unsent' && !hasLiveServer())
+        if (neededProbe && tries >= servers.length && failure === 'unsent' && !hasLiveServer())
           throw new ConsulError('no-servers', undefined, { cause: error })
         // The lack of a leader tells the caller more than a server that is down.
         const hasBetterError = isNoLeader(reported) && isLost && isRetryable
@@ -177,7 +179,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
 
     /** Not retried, because the archive of a restore can be read only once. */
     async snapshot(request, archive) {
-      await router.rejoin.joining()
+      await router.contact.joining()
       const server = router.responsive(config.datacenter)[0]
       if (server === undefined) throw new ConsulError('no-servers')
       checkRateLimit()
@@ -197,7 +199,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
 
 /** Holds a read of health after a partition, and repeats one that was in flight when the partition ended. */
 async function readHealth<M extends Method>(
-  { host, config, router: { rejoin } }: ClientDispatchDeps,
+  { host, config, router: { contact } }: ClientDispatchDeps,
   args: Args<M>,
   { signal, age }: { signal: CancelSignal | undefined; age: CallContext['age'] },
   send: (args: Args<M>) => Promise<Reply<M>>,
@@ -205,13 +207,21 @@ async function readHealth<M extends Method>(
   const startedAt = host.now()
   const waitLeftMs = () => startedAt + catalogWaitMs(args as QueryOptions, age, config) - host.now()
   for (let request = args; ; ) {
-    if (rejoin.isCatalogOutdated && waitLeftMs() > 0) {
-      await rejoin.catalogUpdated(waitLeftMs(), signal)
+    if (contact.actionFor('health-read') === 'await-healing' && waitLeftMs() > 0) {
+      await contact.healed(waitLeftMs(), signal)
       request = withRemainingWait(args, host.now() - startedAt, config)
     }
     const reply = await send(request)
-    if (rejoin.admitResult() || waitLeftMs() <= 0 || signal?.aborted) return reply
+    if (contact.admitResult() || waitLeftMs() <= 0 || signal?.aborted) return reply
   }
+}
+
+/** How long a read of health may wait for a current catalog. A stale one waits only as long as it has asked to. */
+function catalogWaitMs(args: QueryOptions, age: CallContext['age'], config: ClientTimeouts): Millis {
+  // After a failure, a live query reads without an index. Its callers have its earlier result meanwhile.
+  const isRefresh = args.RereadAfterLoss || (Boolean(args.MaxQueryTime) && Number.isFinite(age?.freshAt()))
+  const blocksMs = args.MinQueryIndex || isRefresh ? waitMsOf(args, config) : 0
+  return args.AllowStale ? blocksMs : Math.max(blocksMs, config.rpcHoldTimeout)
 }
 
 /** Unlike the leader's queues, those of any other server may have room. */

@@ -131,12 +131,12 @@ test('after a change of cluster, calls wait until the router lists a server, whi
     pool: { onSuspect() {}, onOldWatch() {}, drop() {}, repeatDial() {} },
     log: silentLog,
   } as unknown as RouterDeps)
-  assert.equal(router.rejoin.joining(), undefined)
+  assert.equal(router.contact.joining(), undefined)
   for (const run of listeners) run('reap', { ...server, foreign: 'moved' })
-  const joining = router.rejoin.joining()
+  const joining = router.contact.joining()
   assert.notEqual(joining, undefined)
   for (const run of listeners) run('join', server)
   await joining
-  assert.deepEqual([router.of('dc1').length, router.rejoin.joining()], [1, undefined])
+  assert.deepEqual([router.of('dc1').length, router.contact.joining()], [1, undefined])
   router.stop()
 })

@@ -3,6 +3,7 @@ import { silentLog } from '../../../base/logging/log.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import type { Host } from '../../../host/host.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
+import { ServerContact } from './contact.ts'
 import type { Router } from './router.ts'
 import { ServerMonitor } from './server-monitor.ts'
 
@@ -11,29 +12,29 @@ export function routerTo(
   server: ServerInfo,
   host: Pick<Host, 'now'>,
   call: Pool['call'],
-): Pick<Router, 'of' | 'monitor' | 'rejoin'> {
+): Pick<Router, 'of' | 'monitor' | 'contact'> {
   const of = () => [server]
   const monitor = new ServerMonitor({
     host: { now: () => host.now(), wake: () => () => {}, soon() {} },
     pool: { call, link: () => undefined, watchedAt: () => undefined, evict() {} },
     all: of,
     of,
+    alternatives: of,
     responsive: of,
     failed() {},
     holdMs: 7_000,
     log: silentLog,
   })
-  return { of, monitor, rejoin: PLAIN_ROUTING.rejoin }
+  return { of, monitor, contact: PLAIN_ROUTING.contact }
 }
 
 /** No hedging, no deadline, and no evidence of a leader. */
-export const PLAIN_ROUTING: Pick<Router, 'send' | 'whileQuorum' | 'monitor' | 'checkSilent' | 'rejoin'> = {
-  rejoin: {
-    isCatalogOutdated: false,
-    catalogUpdated: async () => {},
-    admitResult: () => true,
-    joining: () => undefined,
-  },
+export const PLAIN_ROUTING: Pick<
+  Router,
+  'send' | 'whileQuorum' | 'monitor' | 'checkSilent' | 'needsProbe' | 'contact'
+> = {
+  contact: new ServerContact({ now: () => 0, wake: () => () => {}, soon() {} }, 'dc1'),
+  needsProbe: ({ failed }) => failed,
   checkSilent: () => false,
   send: (server, _method, _args, attempt) => attempt(server),
   whileQuorum: (_datacenter, _args, context, run) => run(context),

@@ -27,9 +27,9 @@ import type { CallContext, Method } from '../../../model/rpc.ts'
 import type { PoolName } from '../../network/gossip/pool.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
 import { ConnectionLost, type Pool } from '../../network/rpc/pool.ts'
+import { type LocalServers, ServerContact } from './contact.ts'
 import { Hedging } from './hedging.ts'
 import { isWaitingRead } from './hold.ts'
-import { RejoinHold } from './rejoin-hold.ts'
 import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
 
 /** Minimum time from one probe to another that a watch asks for. */
@@ -39,13 +39,16 @@ const FAILED_PROBE_MS: Millis = 1_000
 
 export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   readonly monitor: ServerMonitor
+  readonly contact: ServerContact
   /** Like `of`, for the next call: a server that is silent at this moment comes after those that are not. */
   responsive(datacenter: string): readonly ServerInfo[]
   /** Whether the server has stopped responding. It is then probed, since no call may come to notice its return. */
   checkSilent(server: ServerInfo): boolean
+  /** Whether gossip has marked the server as failed, or had lost all servers until a moment ago. */
+  needsProbe(server: ServerInfo): boolean
   /**
    * Makes one attempt of a call. If the server goes silent, a read or a renewal is also sent to another. A server that
-   * gossip has marked as failed must first respond to a probe, so that no write is sent to a frozen process.
+   * `needsProbe` must first respond to one, so that no write is sent to a frozen process.
    */
   send<R>(server: ServerInfo, method: Method, args: unknown, attempt: (to: ServerInfo) => Promise<R>): Promise<R>
   /**
@@ -59,7 +62,6 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
     context: CallContext,
     run: (context: CallContext) => Promise<R>,
   ): Promise<R>
-  readonly rejoin: Pick<RejoinHold, 'isCatalogOutdated' | 'catalogUpdated' | 'admitResult' | 'joining'>
   stop(): void
 }
 
@@ -93,14 +95,18 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
   for (const member of pools[area]?.serf.members() ?? [])
     driven.send({ kind: 'member', event: 'join', member: addressed(member) })
-  const hold = new RejoinHold(host, area === 'lan' ? pools.lan : undefined, {
+  const local: LocalServers = {
+    lan: pools.lan,
     addresses: () => responsive(datacenter).map(({ address }) => address),
     hasLive: () => servers.of(datacenter).some(({ failed }) => !failed),
     heardAt: (address) => pool.link(address)?.heardAt,
     probe: async (address) => (await monitor.probe(address)).status,
-  })
+  }
+  const contact = new ServerContact(host, datacenter, area === 'lan' && pools.lan ? local : undefined)
+  const holdsCalls = () => contact.actionFor('call') === 'probe-and-hold'
+  const needsProbe = (server: ServerInfo) => server.failed || holdsCalls()
   pools.onMember(area, (event, member) => {
-    hold.onMember(event, member)
+    contact.onMember(event, member)
     driven.send({ kind: 'member', event, member: addressed(member) })
     driven.send({ kind: 'cluster-size', nodes: pools[area]?.serf.roster.upCount ?? 0 })
   })
@@ -108,8 +114,6 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   function of(wanted: string): readonly ServerInfo[] {
     const known = servers.of(wanted)
-    // Each call to a failed server passes `requireResponse`.
-    if (hold.isActive) return known.map(asFailed)
     // A server whose refutations cannot arrive may only seem to have failed.
     const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(wanted)
     return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
@@ -122,7 +126,9 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   // Within its datacenter, a server calls only the leader.
   const chosen = () => servers.datacenters().flatMap((each) => (area === 'wan' && each === datacenter ? [] : of(each)))
-  const monitor = new ServerMonitor({ host, pool, all: chosen, of, responsive, failed, holdMs, log })
+  // No call or watch moves to another server while calls are held.
+  const alternatives = (wanted: string) => (holdsCalls() ? [] : of(wanted))
+  const monitor = new ServerMonitor({ host, pool, all: chosen, of, alternatives, responsive, failed, holdMs, log })
   pool.onOldWatch((address) => {
     monitor.send({ kind: 'probe', address, toleratedMs: REFRESH_INTERVAL_MS })
     // The watch of a lock may not have the time until the next poll.
@@ -135,10 +141,11 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   function responsive(wanted: string): readonly ServerInfo[] {
     const known = of(wanted)
     // A hedged read goes further down the list, and no event would move it on from a server that is already suspect.
-    return known.length < 2 || !known.some(isAvoided) ? known : byAvailability(known, isAvoided)
+    // While calls are held, any suspicion dates from the partition.
+    return known.length < 2 || !known.some(isAvoided) || holdsCalls() ? known : byAvailability(known, isAvoided)
   }
 
-  const hedging = new Hedging(responsive)
+  const hedging = new Hedging((wanted) => (holdsCalls() ? [] : responsive(wanted)))
   pool.onSuspect((address, stage) => {
     // Before DNS turns to its last known answer.
     if (stage === 'stalled') return void (area === 'lan' && hedging.onStall(address))
@@ -146,7 +153,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     if (server === undefined) return
     monitor.send({ kind: 'suspect', server })
     hedging.onSuspect(address)
-    hold.onSilence()
+    contact.onSilence()
     // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials
     // above all.
     const silent = of(server.datacenter).filter((each) => isSuspect(each) && pool.link(each.address)!.isOpen)
@@ -155,25 +162,25 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
 
   return {
-    // No stream or view goes to a failed server.
-    of: (wanted) => (hold.isCatalogOutdated ? of(wanted).map(asFailed) : of(wanted)),
+    of,
     responsive,
     failed,
     datacenters: servers.datacenters,
     monitor,
-    rejoin: hold,
+    contact,
+    needsProbe,
     checkSilent({ address }) {
       const isSilent = pool.isSilent(address)
       if (isSilent) monitor.send({ kind: 'probe', address, toleratedMs: FAILED_PROBE_MS })
       return isSilent
     },
     async send(server, method, args, attempt) {
-      if (server.failed) await requireResponse(host, monitor.probe(server.address), hold)
+      if (needsProbe(server)) await requireResponse(host, monitor.probe(server.address), contact)
       const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
       const reply = await (isHedged
         ? hedging.call(server, attempt, (args as QueryOptions).AllowStale)
         : attempt(server))
-      hold.onContact()
+      contact.onResponse()
       monitor.onReply(server, reply as Partial<QueryMeta>)
       return reply
     },
@@ -185,24 +192,26 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       return monitor.whileQuorum({ datacenter: via, needsLeader, isConsistent }, context, run)
     },
     stop() {
-      hold.stop()
+      contact.stop()
       driven.stop()
       monitor.stop()
     },
   }
 }
 
-const asFailed = (server: ServerInfo): ServerInfo => ({ ...server, failed: true })
-
-/** Resolves when a call may go to a server that gossip has marked as failed. */
-async function requireResponse(host: RouterDeps['host'], probe: Promise<ProbeResult>, hold: RejoinHold): Promise<void> {
+/** Resolves when a call may go to a server that needs a probe. */
+async function requireResponse(
+  host: RouterDeps['host'],
+  probe: Promise<ProbeResult>,
+  contact: ServerContact,
+): Promise<void> {
   const result = (await settledWithin(host, FAILED_PROBE_MS, probe)) ? await probe : undefined
   if (result?.status === undefined) {
-    hold.onFailure()
+    contact.send({ kind: 'server-failed' })
     throw new ConnectionLost(result ? messageOf(result.error) : 'i/o timeout', false, { cause: result?.error })
   }
-  hold.onContact()
-  await hold.ended()
+  contact.onResponse()
+  await contact.reconnected()
 }
 
 /**

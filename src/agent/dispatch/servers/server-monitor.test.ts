@@ -32,6 +32,7 @@ async function evictedIf(setting: Record<string, string[]>): Promise<string[]> {
     pool: { call: call as never, link: link as never, watchedAt: () => undefined, evict() {} },
     all: () => servers,
     of: () => servers,
+    alternatives: () => servers,
     responsive: () => servers,
     failed() {},
     holdMs: 7_000,

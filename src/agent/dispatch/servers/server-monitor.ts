@@ -23,9 +23,11 @@ import { QUORUM_LOSS_MS, quorumLost } from './hold.ts'
 /** A reply that is older than this has its server reviewed before the next poll. */
 const OLD_REPLY_MS: Millis = 2_000
 
-export interface ServerMonitorDeps extends Pick<Topology, 'all' | 'of' | 'responsive'> {
+export interface ServerMonitorDeps extends Pick<Topology, 'all' | 'alternatives' | 'responsive'> {
   host: Pick<Host, 'now' | 'wake' | 'soon'>
   pool: Pick<Pool, 'call' | 'link' | 'watchedAt' | 'evict'>
+  /** In the order of preference. */
+  of(datacenter: string): readonly ServerInfo[]
   /** Moves a server to the back of its list. */
   failed(server: ServerInfo): void
   /** The RPC hold timeout. */
@@ -49,13 +51,13 @@ export class ServerMonitor {
   readonly #results = new Map<string, PromiseWithResolvers<ProbeResult>>()
 
   constructor(deps: ServerMonitorDeps) {
-    const { host, pool, all, of, responsive, holdMs } = deps
+    const { host, pool, all, alternatives, responsive, holdMs } = deps
     const isWatched = (address: string) => this.#isWatched(address)
     const isSteady = (address: string) => pool.link(address)?.slowness === 1
     const times = { pollMs: IDLE_PROBE_MS, quorumLossMs: QUORUM_LOSS_MS, holdMs }
     this.#deps = deps
     this.#connections = [pool]
-    this.#core = new ServerHealth(host.now(), { all, of, responsive, isWatched, isSteady }, times)
+    this.#core = new ServerHealth(host.now(), { all, alternatives, responsive, isWatched, isSteady }, times)
     const driven = drive<HealthInput, HealthEffect>(this.#core, host, (effect) => this.#perform(effect))
     this.send = driven.sendNow
     this.stop = driven.stop

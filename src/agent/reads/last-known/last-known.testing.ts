@@ -12,6 +12,7 @@ import type { WatchAge } from '../../../model/watch-age.ts'
 import type { Answered } from '../../../serve/last-known.ts'
 import { World } from '../../../sim/world.ts'
 import { UNRESTRICTED } from '../../acl/resolved-token.ts'
+import { ServerContact } from '../../dispatch/servers/contact.ts'
 import { routerTo } from '../../dispatch/servers/router.testing.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
 import type { StreamedInstances } from '../views/health-streams.ts'
@@ -126,7 +127,7 @@ export class Fleet {
       },
       { enabled: true, maxAgeMs: 24 * 3_600_000, http: false, persist: false },
     )
-    const lastKnown = new LastKnown({ ...shared, recorder, observer })
+    const lastKnown = new LastKnown({ ...shared, recorder, observer, contact: new ServerContact(host, 'dc1') })
     views.listen(recorder)
     this.size += 1
 

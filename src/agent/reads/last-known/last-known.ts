@@ -6,6 +6,7 @@
 import type { Instrument } from '../../../base/metrics/metrics.ts'
 import { shuffle } from '../../../base/random.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
+import { SLOW_MS } from '../../../core/servers/outage.ts'
 import { foldTags, hasTags } from '../../../core/store/catalog/catalog-reads.ts'
 import type { Host } from '../../../host/host.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
@@ -15,7 +16,7 @@ import type { Args, CancelSignal, Method } from '../../../model/rpc.ts'
 import type { Answered, AnswerOptions, Fetched, LastKnownAnswers } from '../../../serve/last-known.ts'
 import type { Answer } from './answers.ts'
 import type { Observer } from './observer.ts'
-import { isVerdict, Outage, type OutageDeps, SLOW_MS } from './outage.ts'
+import { isVerdict, OutageProbe, type OutageProbeDeps } from './outage-probe.ts'
 import {
   instancesOf,
   isEmpty,
@@ -40,13 +41,11 @@ const REUSE_MS: Millis = 250
 /** In a known outage, a lookup without an answer fails after this long, so that a resolver goes on to its next name. */
 const GIVE_UP_MS: Millis = 1_500
 
-export interface LastKnownDeps extends OutageDeps {
+export interface LastKnownDeps extends OutageProbeDeps {
   host: Pick<Host, 'now' | 'wake' | 'random' | 'metrics'>
   datacenter: string
   recorder: Recorder
   observer: Pick<Observer, 'since'>
-  /** After a partition, the servers report this side as failed until a leader has recorded its return. */
-  rejoin?: { readonly isCatalogOutdated: boolean }
 }
 
 /** An answer, and the part of it that a read asks for. */
@@ -58,8 +57,8 @@ interface Found {
 export class LastKnown implements LastKnownAnswers {
   readonly #deps: LastKnownDeps
   readonly #recorder: Recorder
-  /** By datacenter. Only one that has replied or had an answer gets an entry. */
-  readonly #outages = new Map<string, Outage>()
+  /** By datacenter. Only one that has had an answer gets an entry. */
+  readonly #probes = new Map<string, OutageProbe>()
   readonly #filtered = new WeakMap<Result, { survivors: Result; onlyPassing: boolean; until: Instant }>()
   readonly #targets = new Targets()
   readonly #served: Instrument
@@ -68,11 +67,12 @@ export class LastKnown implements LastKnownAnswers {
     this.#deps = deps
     this.#recorder = deps.recorder
     this.#served = deps.host.metrics.counter('client.last_known.served')
+    deps.contact.onOutageEffect((effect) => this.#probes.get(effect.datacenter)!.perform(effect))
   }
 
   /** Ends the probes. */
   stop(): void {
-    for (const outage of this.#outages.values()) outage.stop()
+    for (const probe of this.#probes.values()) probe.stop()
   }
 
   covers(via: 'dns' | 'http', method: Method, args: unknown): boolean {
@@ -83,8 +83,8 @@ export class LastKnown implements LastKnownAnswers {
   }
 
   peek<M extends Method>(method: M, args: Args<M>, options: AnswerOptions): Answered<M> | undefined {
-    const { Datacenter } = args as ReadArgs
-    if (options.waits || this.#outages.get(Datacenter || this.#deps.datacenter)?.isKnown !== true) return undefined
+    const datacenter = (args as ReadArgs).Datacenter || this.#deps.datacenter
+    if (options.waits || this.#deps.contact.actionFor('with-answer', datacenter) !== 'give-answer') return undefined
     const read = this.#recorder.readOf(method, args)
     return read && this.#fallBack(read, options)
   }
@@ -95,12 +95,13 @@ export class LastKnown implements LastKnownAnswers {
     options: AnswerOptions,
     fetch: (signal: CancelSignal) => Promise<Fetched<M>>,
   ): Promise<Answered<M>> {
-    const { host } = this.#deps
+    const { host, contact } = this.#deps
     const read = this.#recorder.readOf(method, args)
     if (read === undefined)
       return fetch(options.signal ?? new Cancellation()).then(({ reply }) => ({ reply, isStale: false }))
     const known = this.peek(method, args, options)
     if (known !== undefined) return Promise.resolve(known)
+    const { datacenter } = read.query
     const sentAt = host.now()
     const signal = new Cancellation()
     const unfollow = signal.follow(options.signal)
@@ -109,7 +110,7 @@ export class LastKnown implements LastKnownAnswers {
       let onEnded: (() => void) | undefined
       const onSlow = () => {
         const hasAnswer = !options.waits && this.#find(read, options) !== undefined
-        if (hasAnswer) cancel = this.#outageOf(read).watchSlowRead(read.token, sentAt, onSilent)
+        if (hasAnswer) cancel = this.#probeOf(read).watchSlowRead(read.token, sentAt, onSilent)
         else waitWithoutAnswer()
       }
       const waitWithoutAnswer = () => {
@@ -123,11 +124,11 @@ export class LastKnown implements LastKnownAnswers {
         resolve(answered)
       }
       const giveUp = () => {
-        if (this.#outages.get(read.query.datacenter)?.isKnown !== true) return
+        if (contact.actionFor('without-answer', datacenter) !== 'fail') return
         signal.abort()
         reject(new ConsulError('no-servers'))
       }
-      let cancel = host.wake(sentAt + (this.#outages.get(read.query.datacenter)?.slowMs ?? SLOW_MS), onSlow)
+      let cancel = host.wake(sentAt + (contact.paceOf(datacenter)?.slowMs ?? SLOW_MS), onSlow)
       const settle = (outcome: () => Answered<M> | undefined) => {
         cancel()
         unfollow()
@@ -142,7 +143,7 @@ export class LastKnown implements LastKnownAnswers {
         (fetched) =>
           settle(() => {
             const isOwnReply = fetched.ageMs === undefined && !resultOf(fetched.reply).Failovers
-            if (isOwnReply) this.#outageOf(read).onLatency(host.now() - sentAt)
+            if (isOwnReply) contact.send({ kind: 'read-timed', datacenter, tookMs: host.now() - sentAt })
             return this.#onFetched(read, options, fetched, sentAt)
           }),
         (error: unknown) =>
@@ -153,7 +154,7 @@ export class LastKnown implements LastKnownAnswers {
               return answered
             }
             if (isVerdict(error)) {
-              this.#outages.get(read.query.datacenter)?.onReply()
+              contact.send({ kind: 'read-answered', datacenter })
               this.#recorder.onVerdict(read, error.code)
             }
             const isUnanswered = !isVerdict(error) && !signal.aborted && !isShuttingDown(error)
@@ -183,12 +184,12 @@ export class LastKnown implements LastKnownAnswers {
       ({ reply }) => reply === '' && isEmpty(read.query, resultOf(reply)),
       async (error: unknown) => {
         if (isUnknownToken(error)) await this.#recorder.grants.judgeRefusal(read.token)
-        if (this.#outages.get(read.query.datacenter)?.explains(error)) throw new ConsulError('datacenter-unreachable')
+        if (this.#probes.get(read.query.datacenter)?.explains(error)) throw new ConsulError('datacenter-unreachable')
         return isVerdict(error) && !isAclError(error.code)
       },
     )
     if (!denies || this.#recorder.held(read) === undefined) return fetching
-    const { LastContact = 0 } = await this.#outageOf(read)
+    const { LastContact = 0 } = await this.#probeOf(read)
       .probe(read.token, signal)
       .catch(() => ({ LastContact: 0 }))
     if (LastContact >= UNKNOWN_AGE) throw new ConsulError('no-leader')
@@ -198,9 +199,10 @@ export class LastKnown implements LastKnownAnswers {
   #onFetched<M extends Method>(read: Read, options: AnswerOptions, fetched: Fetched<M>, sentAt: Instant): Answered<M> {
     const { reply, ageMs: cachedMs } = fetched
     const result = resultOf(reply)
-    const outage = this.#outages.get(read.query.datacenter)
-    if (cachedMs === undefined) outage?.onReply()
-    if (this.#deps.rejoin?.isCatalogOutdated && read.query.datacenter === this.#deps.datacenter) {
+    const { contact } = this.#deps
+    const { datacenter } = read.query
+    if (cachedMs === undefined) contact.send({ kind: 'read-answered', datacenter })
+    if (contact.actionFor('result', datacenter) === 'drop') {
       const known = options.waits ? undefined : this.#fallBack<M>(read, options, false)
       if (known !== undefined) return known
     }
@@ -210,8 +212,10 @@ export class LastKnown implements LastKnownAnswers {
     const isNewest = this.#recorder.remember(read, result, sentAt - ageMs, sentAt)
     const unchanged = { reply, isStale: false }
     // A cached result that is refreshed reports how long ago it was last current. Each hop polls the next for that.
-    const polls = read.query.datacenter === this.#deps.datacenter ? 1 : 2
-    const isOutOfTouch = outage?.isKnown === true || result.LastContact > polls * LEADERLESS_MS * NANOS_PER_MS
+    const polls = datacenter === this.#deps.datacenter ? 1 : 2
+    const isOutOfTouch =
+      contact.actionFor('cached-result', datacenter) === 'report-no-leader' ||
+      result.LastContact > polls * LEADERLESS_MS * NANOS_PER_MS
     const hasLeader = result.KnownLeader && !(cachedMs !== undefined && isOutOfTouch)
     if (ageMs <= LEADERLESS_MS || (isNewest && hasLeader) || (!isNewest && options.waits)) return unchanged
     this.#recorder.applyDeletions()
@@ -236,7 +240,7 @@ export class LastKnown implements LastKnownAnswers {
     if (found === undefined) return undefined
     const { answer, result } = found
     this.#targets.add(answer)
-    if (suspectsServers) this.#outageOf(read).onUnanswered(read.token)
+    if (suspectsServers) this.#probeOf(read).doubt('read-failed', read.token)
     return this.#serve(answer, this.#survivors({ query: read.query, freshAt: answer.freshAt }, result, options))
   }
 
@@ -309,16 +313,16 @@ export class LastKnown implements LastKnownAnswers {
       return () => {}
     }
     answer.isRefreshing = true
-    const onEnded = this.#outageOf(read).abandon(signal)
+    const onEnded = this.#probeOf(read).abandon(signal)
     return () => {
       answer.isRefreshing = false
       onEnded()
     }
   }
 
-  #outageOf({ query: { datacenter } }: Read): Outage {
-    const outage = this.#outages.get(datacenter) ?? new Outage(this.#deps, datacenter)
-    this.#outages.set(datacenter, outage)
-    return outage
+  #probeOf({ query: { datacenter } }: Read): OutageProbe {
+    const probe = this.#probes.get(datacenter) ?? new OutageProbe(this.#deps, datacenter)
+    this.#probes.set(datacenter, probe)
+    return probe
   }
 }

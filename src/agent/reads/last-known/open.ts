@@ -31,7 +31,7 @@ interface AgentDeps {
 interface ClientDeps {
   pools: Pools
   views: Views
-  router: Required<Pick<LastKnownDeps, 'rejoin'>>
+  router: Pick<LastKnownDeps, 'contact'>
   /** Sends a call to a server. */
   direct: Pick<Caller, 'call'>
   resolveToken: ResolveToken
@@ -61,9 +61,9 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
   client.watchChanges(({ Reset }) => Reset && review())
   pools.onMember('lan', (_, { tags }) => tags.role === 'consul' && review())
   views.listen(recorder)
-  const { rejoin } = client.router
+  const { contact } = client.router
   const lastKnown = disposables.adopt(
-    new LastKnown({ host, datacenter, direct, recorder, observer, rejoin, log }),
+    new LastKnown({ host, datacenter, direct, recorder, observer, contact, log }),
     stop,
   )
   const file = new AnswerFile({ host, disk, datacenter, recorder, observer, collectViews: views.reportAll, log })

@@ -74,7 +74,7 @@ export interface HealthStreamsDeps {
   peers: Peers
   cluster?: Pick<OwnCluster, 'qualifiedId'>
   pool: Pick<Pool, 'watchStream'>
-  router: Pick<Router, 'of' | 'failed' | 'rejoin'> & {
+  router: Pick<Router, 'of' | 'failed' | 'contact'> & {
     monitor: Pick<ServerMonitor, 'statusOf' | 'onSubscribe' | 'probe'>
   }
   log: Log
@@ -98,7 +98,9 @@ export class HealthStreams {
 
   /** The first server in the router's order that accepts a stream. */
   preferred(): ServerInfo | undefined {
-    return this.#deps.router.of(this.#deps.datacenter).find((server) => this.accepts(server))
+    const { router, datacenter } = this.#deps
+    if (router.contact.actionFor('new-watch') === 'refuse') return undefined
+    return router.of(datacenter).find((server) => this.accepts(server))
   }
 
   /** @param earlier the view of an earlier stream, which spares the server a snapshot if it has the changes since */
@@ -306,7 +308,7 @@ export class HealthStream implements AgeSource {
     }
     const data = (chunk: Uint8Array) => {
       if (this.ended !== undefined) return
-      if (request.isLocal && !router.rejoin.admitResult()) return this.close('lost')
+      if (request.isLocal && !router.contact.admitResult()) return this.close('lost')
       if (this.#cancelTimeout !== undefined) this.#resumedAt &&= host.now()
       this.#cancelTimeout?.()
       this.#cancelTimeout = undefined

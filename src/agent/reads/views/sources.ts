@@ -53,7 +53,7 @@ export interface SourcesDeps {
   host: SourceHost
   datacenter: string
   pool: Pick<Pool, 'call'>
-  router: Pick<Router, 'of' | 'rejoin' | 'monitor'>
+  router: Pick<Router, 'of' | 'contact' | 'monitor'>
   /** The agent's RPC rate limit, which blocking queries and probes count against. */
   limit: Pick<TokenBucket, 'take'>
   /** Undefined if streaming is disabled. */
@@ -105,7 +105,7 @@ export class Sources {
   ): Attachment | undefined {
     const { host, datacenter, router, streams, serversEnforceAcls } = this.#deps
     const [server] = router.of(datacenter)
-    if (server === undefined || server.failed) return undefined
+    if (server === undefined || server.failed || router.contact.actionFor('new-watch') === 'refuse') return undefined
     const enforced = serversEnforceAcls()
     // Without the stored token, this agent knows neither its expiry nor its permissions.
     if (enforced && token.token === undefined) return undefined
@@ -172,7 +172,7 @@ export class Sources {
     const { host, limit, pool, router } = this.#deps
     if (!limit.take(host.now())) throw new ConsulError('rate-limited')
     const reply = await pool.call(...params)
-    if (!router.rejoin.admitResult()) throw new ConsulError('refused', 'the catalog may still describe a partition')
+    if (!router.contact.admitResult()) throw new ConsulError('refused', 'the catalog may still describe a partition')
     return reply
   }
 }

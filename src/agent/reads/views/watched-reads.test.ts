@@ -81,7 +81,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true, carry
   const router = {
     of: () => order.map((name) => ({ name, address: name, proconsul }) as ServerInfo),
     failed: ({ name }: ServerInfo) => void order.push(...order.splice(order.indexOf(name), 1)),
-    rejoin: PLAIN_ROUTING.rejoin,
+    contact: PLAIN_ROUTING.contact,
     monitor: {
       statusOf: () => undefined,
       onSubscribe: async () => {},
