@@ -16,6 +16,7 @@ import {
   type LocalServiceRegistration,
   persistedServices,
 } from '../../core/local/local.ts'
+import type { OwnState } from '../../core/local/own-state.ts'
 import { serviceUse } from '../../core/methods/feature-uses.ts'
 import { withMirrors } from '../../model/catalog/drain-mirrors.ts'
 import { ConsulError, kindOf } from '../../model/errors.ts'
@@ -47,6 +48,7 @@ export interface RunningLocal {
     | 'maintain'
     | 'nextChange'
   >
+  own: OwnState
   /**
    * Applies the services, checks and node metadata of a reloaded configuration.
    * @throws Error if they are invalid or the servers refuse them, in which case nothing changes
@@ -167,6 +169,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
         driver.submit({ kind: 'update-check', id, status, output, date: host.date() }),
       nextChange: (timeoutMs, signal) => driver.nextChange(timeoutMs, signal),
     },
+    own: core.own,
     async reload(fresh) {
       try {
         checkNewPorts(core, features, fresh)

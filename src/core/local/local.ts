@@ -29,6 +29,7 @@ import type {
   LocalServiceRegistration,
   LocalSettings,
 } from './messages.ts'
+import { ownState } from './own-state.ts'
 import { Registry, type Rejection } from './registry.ts'
 import { restoreFiles } from './restore.ts'
 import { type Ids, LocalState, noIds, type ServiceEntry } from './state.ts'
@@ -82,6 +83,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
   #changes: FileChange[] | undefined
   readonly #context: LocalContext
   readonly #state = new LocalState()
+  #steps = 0
+  readonly own = ownState(this.#state, () => this.#steps)
   readonly #checks: Checks
   readonly #sync: Sync
   readonly #undo = new UndoLog()
@@ -111,6 +114,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
   }
 
   step(now: Instant, input: LocalInput | Tick): void {
+    this.#steps += 1
     this.#now = now
     this.#ticket = undefined
     this.#changes = undefined
