@@ -31,6 +31,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/cluster-choice.test.ts',
   'test/sim/replaced-state.test.ts',
   'test/sim/last-known.test.ts',
+  'test/sim/own-instances.test.ts',
   'test/sim/fleet.test.ts',
   'test/sim/catch-up.test.ts',
   'test/sim/peering.test.ts',

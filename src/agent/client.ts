@@ -31,6 +31,7 @@ import { peersHost } from './network/tls/dial.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
 import { clientRestartRole } from './operations/restart/client-role.ts'
 import { openLastKnown } from './reads/last-known/open.ts'
+import { ownInstances } from './reads/own-instances.ts'
 import { HealthStreams } from './reads/views/health-streams.ts'
 import { Sources } from './reads/views/sources.ts'
 import { Views } from './reads/views/views.ts'
@@ -111,7 +112,9 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     knowsLeader: () => router.monitor.knowsLeader(datacenter),
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
-  const answering = { pools, views, direct, resolveToken, watchChanges, router, local: local.self }
+  const own = ownInstances({ datacenter, nodeName: config.nodeName, own: local.own })
+  const answering = { pools, views, direct, resolveToken, watchChanges, router, own }
+  backend.ownInstances = own
   backend.lastKnown = await openLastKnown(agent, answering)
   await openChecker(agent, { caller: direct, token: tokens.forAgent })
   // Servers reset the feed of ACL changes when they restore a snapshot.

@@ -26,6 +26,7 @@ import type { IssuedCert } from '../model/mesh/connect-ca.ts'
 import type { PortRange } from '../model/mesh/sidecar.ts'
 import type { Args, CallContext, Caller, CancelSignal, Method, Reply, WriteOrder } from '../model/rpc.ts'
 import type { LastKnownAnswers } from './last-known.ts'
+import type { OwnInstances } from './own-instances.ts'
 
 export type { Member }
 
@@ -223,6 +224,8 @@ export interface RpcBackend extends Caller {
   peekCached?<M extends CachedMethod>(method: M, args: Args<M>): CachedReply<M> | undefined
   /** Only on client agents: a server answers stale reads from its own state. */
   lastKnown?: LastKnownAnswers
+  /** Only on client agents too. */
+  ownInstances?: OwnInstances
   /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */
   authorize(token: string): Authorizer | Promise<Authorizer>
   /**

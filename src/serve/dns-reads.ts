@@ -21,11 +21,11 @@ import { type Answer, type DnsReply, type DnsRequest, type Query, resolve, type 
 import type { Resolution, ResolverEnv } from '../core/dns/task.ts'
 import type { Scheduler } from '../host/scheduler.ts'
 import { ConsulError } from '../model/errors.ts'
-import type { CallContext, CancelSignal } from '../model/rpc.ts'
+import type { CallContext, CancelSignal, Reply } from '../model/rpc.ts'
 import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
 import type { CachedMethod, RpcBackend } from './backend.ts'
 import type { ReportDenial } from './dns-log.ts'
-import type { Answered, AnswerOptions, Fetched } from './last-known.ts'
+import type { AnswerOptions, Fetched } from './last-known.ts'
 
 export type Network = 'udp' | 'tcp'
 
@@ -67,7 +67,7 @@ interface Lookup {
   env: ResolverEnv
   /** See `AnswerOptions`. */
   waits: boolean
-  /** Whether it has used a last known answer. */
+  /** Whether it has used a last known answer, or a reply that the agent has corrected. */
   isStale: boolean
 }
 
@@ -144,18 +144,35 @@ export class DnsReads {
     const { method, args } = rpc
     const reply = this.#backend.peek(method, args)
     if (reply !== undefined) return reply
-    const cached = this.#usesCache(rpc) ? this.#backend.peekCached?.(rpc.method, this.#cacheArgs(rpc)) : undefined
+    const cached = this.#usesCache(lookup, rpc)
+      ? this.#backend.peekCached?.(rpc.method, this.#cacheArgs(rpc))
+      : undefined
     const { lastKnown } = this.#backend
-    if (!lastKnown?.covers('dns', method, args)) return cached?.reply
+    if (!lastKnown?.covers('dns', method, args)) return cached && this.#replyOf(lookup, rpc, cached)
     const options = optionsOf(lookup)
     const answered = cached ? lastKnown.accept(method, args, options, cached) : lastKnown.peek(method, args, options)
-    return answered && replyOf(lookup, answered)
+    return answered && this.#replyOf(lookup, rpc, answered)
   }
 
-  #usesCache(rpc: RpcRequest): rpc is CachedRequest {
+  /** A reply that the agent's own instances contradict is corrected, and then is stale like a last known answer. */
+  #replyOf(lookup: Lookup, rpc: RpcRequest, answered: { reply: RpcReply; isStale?: boolean }): DnsReply {
+    const { query, zone } = lookup
+    const { method, args } = rpc
+    // The lookup of a node does not use its services.
+    const own = answered.isStale || method === 'Catalog.NodeServices' ? undefined : this.#backend.ownInstances
+    const from = this.#usesCache(lookup, rpc) ? 'cache' : 'call'
+    const reply = own?.correct(method, args, answered.reply, from, zone.onlyPassing) ?? answered.reply
+    const isStale = answered.isStale === true || reply !== answered.reply
+    // Trimming must leave room for the extended error.
+    if (isStale && !lookup.isStale && !lookup.waits && query.ednsBytes > 0) query.ednsBytes += EXTENDED_ERROR_BYTES
+    lookup.isStale ||= isStale
+    return reply
+  }
+
+  #usesCache({ waits }: Lookup, rpc: RpcRequest): rpc is CachedRequest {
     const { cache, zone } = this.#options
-    // Bypass the cache when retrying a result that was too stale, since it would return the same one.
-    const isRetry = zone.allowStale && rpc.args.AllowStale !== true
+    // Bypass the cache when retrying a result that was too stale or empty, since it would return the same one.
+    const isRetry = waits || (zone.allowStale && rpc.args.AllowStale !== true)
     return cache !== undefined && !isRetry && isCached(rpc)
   }
 
@@ -202,14 +219,16 @@ export class DnsReads {
     const { method, args } = rpc
     const backend = this.#backend
     if (!backend.lastKnown?.covers('dns', method, args)) {
-      if (this.#usesCache(rpc)) return (await backend.cached(rpc.method, this.#cacheArgs(rpc))).reply
-      return backend.call(method, args, { activity })
+      const fetched = this.#usesCache(lookup, rpc)
+        ? await backend.cached(rpc.method, this.#cacheArgs(rpc))
+        : { reply: await backend.call(method, args, { activity }) }
+      return this.#replyOf(lookup, rpc, fetched)
     }
     const fetch = (signal: CancelSignal): Promise<Fetched<RpcRequest['method']>> =>
-      this.#usesCache(rpc)
+      this.#usesCache(lookup, rpc)
         ? backend.cached(rpc.method, this.#cacheArgs(rpc), { signal })
         : backend.call(method, args, { activity, signal }).then((reply) => ({ reply }))
-    return replyOf(lookup, await backend.lastKnown.read(method, args, optionsOf(lookup), fetch))
+    return this.#replyOf(lookup, rpc, await backend.lastKnown.read(method, args, optionsOf(lookup), fetch))
   }
 
   async #recurse(question: Question, otherwise: number | undefined): Promise<Resource[]> {
@@ -240,18 +259,11 @@ export class DnsReads {
 }
 
 type RpcRequest = Exclude<DnsRequest, { method: 'Recurse' }>
+type RpcReply = Reply<RpcRequest['method']>
 type CachedRequest = Extract<DnsRequest, { method: CachedMethod }>
 
 function optionsOf({ zone, waits }: Lookup): AnswerOptions {
   return { isDns: true, maxAgeMs: zone.maxStaleMs, onlyPassing: zone.onlyPassing, waits }
-}
-
-function replyOf(lookup: Lookup, { reply, isStale }: Answered<RpcRequest['method']>): DnsReply {
-  const { query } = lookup
-  // Trimming must leave room for the extended error.
-  if (isStale && !lookup.isStale && !lookup.waits && query.ednsBytes > 0) query.ednsBytes += EXTENDED_ERROR_BYTES
-  lookup.isStale ||= isStale
-  return reply
 }
 
 /** Reverse lookups do not use the cache. */

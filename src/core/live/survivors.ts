@@ -1,5 +1,5 @@
 /**
- * Removes from an old result what an agent knows to be down without asking a server: by gossip, and by its own checks.
+ * Removes from an old result what gossip shows to be down. own-rows.ts does that for the agent's own instances.
  * Rows are only left out, never changed, so a result still matches the filters of its query.
  */
 import { SERF_HEALTH } from '../../model/catalog/health.ts'
@@ -13,8 +13,6 @@ export interface Observations {
   nodeName: string
   /** @param hadAgent whether the result shows that the node was a member of the gossip pool */
   departureOf(node: string, hadAgent: boolean): Departure | undefined
-  /** The worst status among the checks of this node and of its service; undefined if that is not registered. */
-  localStatus(serviceId: string): 'passing' | 'warning' | 'critical' | undefined
 }
 
 /** How to read one kind of row. */
@@ -34,8 +32,8 @@ export const HEALTH_ROWS: InstanceRows<CheckServiceNode> = {
 }
 
 /**
- * Leaves out the instances on nodes that have left, the local ones that are gone or have begun to fail, and those on
- * failed nodes unless no usable one would remain: to an agent that is cut off, every other node seems to have failed.
+ * Leaves out the instances on nodes that have left, and those on failed nodes unless no usable one would remain: to an
+ * agent that is cut off, every other node seems to have failed.
  * @returns `rows` itself if nothing is left out
  */
 export function survivors<Row>(rows: Row[], kind: InstanceRows<Row>, seen: Observations, rule: HealthRule): Row[] {
@@ -43,11 +41,6 @@ export function survivors<Row>(rows: Row[], kind: InstanceRows<Row>, seen: Obser
   const alive: Row[] = []
   for (const row of rows) {
     const node = kind.node(row)
-    if (node === seen.nodeName) {
-      const status = seen.localStatus(kind.serviceId(row))
-      const fails = status === 'critical' || (status === 'warning' && rule.onlyPassing)
-      if (status === undefined || (fails && kind.isUsable(row, rule))) continue
-    }
     const departure = node === seen.nodeName ? undefined : seen.departureOf(node, kind.hadAgent(row))
     if (departure !== 'left') present.push(row)
     if (departure === undefined) alive.push(row)

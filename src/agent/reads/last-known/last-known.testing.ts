@@ -4,6 +4,8 @@ import { silentLog } from '../../../base/logging/log.ts'
 import { NO_METRICS } from '../../../base/metrics/metrics.ts'
 import { seededRandom } from '../../../base/random.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
+import { ownState } from '../../../core/local/own-state.ts'
+import { LocalState } from '../../../core/local/state.ts'
 import type { Host } from '../../../host/host.ts'
 import { withScheduler } from '../../../host/scheduler.ts'
 import { sleep } from '../../../host/sleep.ts'
@@ -15,6 +17,7 @@ import { UNRESTRICTED } from '../../acl/resolved-token.ts'
 import { ServerContact } from '../../dispatch/servers/contact.ts'
 import { routerTo } from '../../dispatch/servers/router.testing.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
+import { ownInstances } from '../own-instances.ts'
 import type { StreamedInstances } from '../views/health-streams.ts'
 import { Sources } from '../views/sources.ts'
 import { fakeStreams, instances, type State } from '../views/views.testing.ts'
@@ -115,8 +118,8 @@ export class Fleet {
       watched: direct,
       snapshot: () => Promise.reject(new Error('no snapshots')),
     })
-    const local = { services: () => [], checks: () => [] }
-    const observer = new Observer({ ...shared, roster: { size: 1, named: () => [] }, local })
+    const own = ownInstances({ ...shared, own: ownState(new LocalState(), () => 0) })
+    const observer = new Observer({ ...shared, roster: { size: 1, named: () => [] } })
     const recorder = new Recorder(
       {
         ...shared,
@@ -127,7 +130,7 @@ export class Fleet {
       },
       { enabled: true, maxAgeMs: 24 * 3_600_000, http: false, persist: false },
     )
-    const lastKnown = new LastKnown({ ...shared, recorder, observer, contact: new ServerContact(host, 'dc1') })
+    const lastKnown = new LastKnown({ ...shared, recorder, observer, own, contact: new ServerContact(host, 'dc1') })
     views.listen(recorder)
     this.size += 1
 

@@ -14,6 +14,7 @@ import { ConsulError, isAclError, isShuttingDown } from '../../../model/errors.t
 import { UNKNOWN_AGE } from '../../../model/query.ts'
 import type { Args, CancelSignal, Method } from '../../../model/rpc.ts'
 import type { Answered, AnswerOptions, Fetched, LastKnownAnswers } from '../../../serve/last-known.ts'
+import type { OwnInstances } from '../../../serve/own-instances.ts'
 import type { Answer } from './answers.ts'
 import type { Observer } from './observer.ts'
 import { isVerdict, OutageProbe, type OutageProbeDeps } from './outage-probe.ts'
@@ -46,6 +47,7 @@ export interface LastKnownDeps extends OutageProbeDeps {
   datacenter: string
   recorder: Recorder
   observer: Pick<Observer, 'since'>
+  own: OwnInstances
 }
 
 /** An answer, and the part of it that a read asks for. */
@@ -54,12 +56,20 @@ interface Found {
   result: Result
 }
 
+/** The survivors of a large result, and the rows from which they were chosen. */
+interface Filtered {
+  rows: unknown[]
+  survivors: Result
+  onlyPassing: boolean
+  until: Instant
+}
+
 export class LastKnown implements LastKnownAnswers {
   readonly #deps: LastKnownDeps
   readonly #recorder: Recorder
   /** By datacenter. Only one that has had an answer gets an entry. */
   readonly #probes = new Map<string, OutageProbe>()
-  readonly #filtered = new WeakMap<Result, { survivors: Result; onlyPassing: boolean; until: Instant }>()
+  readonly #filtered = new WeakMap<Result, Filtered>()
   readonly #targets = new Targets()
   readonly #served: Instrument
 
@@ -221,7 +231,7 @@ export class LastKnown implements LastKnownAnswers {
     this.#recorder.applyDeletions()
     const answer = this.#usable(this.#recorder.held(read), options)
     if (answer === undefined) return unchanged
-    const survivors = this.#survivors(answer, answer.result, options)
+    const survivors = this.#survivors(read, answer, answer.result, options)
     // A server without a leader has answered, and the agent knows no better.
     if (isNewest && cachedMs === undefined && survivors === result) return unchanged
     return this.#serve(answer, survivors)
@@ -241,7 +251,7 @@ export class LastKnown implements LastKnownAnswers {
     const { answer, result } = found
     this.#targets.add(answer)
     if (suspectsServers) this.#probeOf(read).doubt('read-failed', read.token)
-    return this.#serve(answer, this.#survivors({ query: read.query, freshAt: answer.freshAt }, result, options))
+    return this.#serve(answer, this.#survivors(read, answer, result, options))
   }
 
   #find(read: Read, options: AnswerOptions): Found | undefined {
@@ -286,15 +296,19 @@ export class LastKnown implements LastKnownAnswers {
     return isRecent && this.#recorder.grants.permits(answer.grant) ? answer : undefined
   }
 
-  #survivors({ query, freshAt }: Pick<Answer, 'query' | 'freshAt'>, result: Result, rule: AnswerOptions): Result {
+  #survivors({ query, args }: Read, { freshAt }: Answer, result: Result, rule: AnswerOptions): Result {
     if (!isLocal(query, result)) return result
-    const { host, observer } = this.#deps
+    const { host, observer, own } = this.#deps
     const { onlyPassing } = rule
+    // First, since the agent's own instances decide whether a usable one remains.
+    const corrected = own.correct(query.method, args as never, result as never, 'last-known', onlyPassing) as Result
+    const rows = corrected.Nodes ?? corrected.ServiceNodes ?? []
     const before = this.#filtered.get(result)
-    if (before?.onlyPassing === onlyPassing && host.now() < before.until) return before.survivors
-    const survivors = withSurvivors(query.method, result, observer.since(freshAt), rule)
-    if ((result.Nodes ?? result.ServiceNodes ?? []).length >= LARGE_ROWS_MIN)
-      this.#filtered.set(result, { survivors, onlyPassing, until: host.now() + REUSE_MS })
+    if (before?.rows === rows && before.onlyPassing === onlyPassing && host.now() < before.until)
+      return before.survivors
+    const survivors = withSurvivors(query.method, corrected, observer.since(freshAt), rule)
+    if (rows.length >= LARGE_ROWS_MIN)
+      this.#filtered.set(result, { rows, survivors, onlyPassing, until: host.now() + REUSE_MS })
     return survivors
   }
 

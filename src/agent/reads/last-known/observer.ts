@@ -1,11 +1,10 @@
-/** What a client agent knows without the servers: the members of its gossip pool, and its own services and checks. */
+/** What a client agent knows without the servers about other nodes: the members of its gossip pool. */
 
 import { setNewest } from '../../../base/data/recent.ts'
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import type { MemberEventKind, Roster, SerfMember } from '../../../core/gossip/roster.ts'
 import type { Departure, Observations } from '../../../core/live/survivors.ts'
 import type { Host } from '../../../host/host.ts'
-import type { Self } from '../../../serve/backend.ts'
 
 /** Maximum number of remembered nodes that are no longer members. The oldest goes first. */
 const FORMER_MEMBERS_MAX = 10_000
@@ -16,10 +15,7 @@ export interface ObserverDeps {
   host: Pick<Host, 'now'>
   nodeName: string
   roster: Pick<Roster, 'named' | 'size'>
-  local: Pick<Self, 'services' | 'checks'>
 }
-
-type Status = ReturnType<Observations['localStatus']>
 
 export class Observer {
   /** Counts the changes of membership. */
@@ -47,10 +43,9 @@ export class Observer {
     setNewest(this.#former, node, { departure, at: this.#deps.host.now() }, FORMER_MEMBERS_MAX)
   }
 
-  /** For one use. @param freshAt that of the result: a name may since have been given to a node without an agent */
+  /** @param freshAt that of the result: a name may since have been given to a node without an agent */
   since(freshAt: Instant): Observations {
     const { nodeName, roster } = this.#deps
-    let statuses: Map<string, Status> | undefined
     return {
       nodeName,
       departureOf: (node, hadAgent) => {
@@ -66,28 +61,12 @@ export class Observer {
         // A join brings the whole list of live members. Before one, the agent knows nothing.
         return hadAgent && roster.size > 1 ? 'failed' : undefined
       },
-      localStatus: (serviceId) => {
-        statuses ??= this.#localStatuses()
-        return statuses.get(serviceId)
-      },
     }
   }
 
   #noteJoin(): void {
     if (this.#deps.roster.size > 1) this.#joinedAt ??= this.#deps.host.now()
   }
-
-  #localStatuses(): Map<string, Status> {
-    const { local } = this.#deps
-    const worst = new Map<string, Status>()
-    for (const { check } of local.checks()) worst.set(check.ServiceID, worse(worst.get(check.ServiceID), check.Status))
-    return new Map(local.services().map(({ service: { ID } }) => [ID, worse(worst.get(ID), worst.get(''))]))
-  }
-}
-
-function worse(one = 'passing', other = 'passing'): Status {
-  if (one === 'critical' || other === 'critical') return 'critical'
-  return one === 'passing' && other === 'passing' ? 'passing' : 'warning'
 }
 
 function departureOf({ status }: SerfMember): Departure | undefined {

@@ -5,7 +5,7 @@ import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import { IDENTITY_LEVEL } from '../../../model/features.ts'
 import type { Caller } from '../../../model/rpc.ts'
-import type { Self } from '../../../serve/backend.ts'
+import type { OwnInstances } from '../../../serve/own-instances.ts'
 import type { WatchChanges } from '../../acl/remote-resolver.ts'
 import type { ResolveToken } from '../../acl/resolved-token.ts'
 import type { AgentTokens } from '../../acl/tokens.ts'
@@ -36,15 +36,15 @@ interface ClientDeps {
   direct: Pick<Caller, 'call'>
   resolveToken: ResolveToken
   watchChanges: WatchChanges
-  local: Pick<Self, 'services' | 'checks'>
+  own: OwnInstances
 }
 
 export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promise<LastKnown> {
   const { config, host, disk, tokens, reloads, disposables } = agent
-  const { pools, views, direct, resolveToken, local } = client
+  const { pools, views, direct, resolveToken, own } = client
   const { datacenter, nodeName } = config
   const log = host.log.named('client').named('last_known')
-  const observer = new Observer({ host, nodeName, roster: pools.lan.serf.roster, local })
+  const observer = new Observer({ host, nodeName, roster: pools.lan.serf.roster })
   pools.onMember('lan', (event, member) => observer.onMember(event, member))
   const { downPolicy } = config.acl
   const dnsToken = () => tokens.get('dns') || tokens.get('default')
@@ -63,7 +63,7 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
   views.listen(recorder)
   const { contact } = client.router
   const lastKnown = disposables.adopt(
-    new LastKnown({ host, datacenter, direct, recorder, observer, contact, log }),
+    new LastKnown({ host, datacenter, direct, recorder, observer, own, contact, log }),
     stop,
   )
   const file = new AnswerFile({ host, disk, datacenter, recorder, observer, collectViews: views.reportAll, log })

@@ -9,6 +9,7 @@ import { ConsulError } from '../../../model/errors.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
 import type { Args, CallContext, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
 import type { CachedMethod } from '../../backend.ts'
+import type { ReplySource } from '../../own-instances.ts'
 import { contextOf, type RpcExchange } from './exchange.ts'
 import { wantsPassing } from './options.ts'
 
@@ -38,10 +39,14 @@ export function callCatalog<M extends IndexedMethod>(
   exchange: RpcExchange,
   method: M,
   args: Args<M> & QueryOptions,
-  finish: (exchange: RpcExchange, reply: Reply<M>, options: QueryOptions) => HttpResponse,
+  respond: (exchange: RpcExchange, reply: Reply<M>, options: QueryOptions) => HttpResponse,
 ): HttpResponse | Promise<HttpResponse> {
   exchange.metaOnFailure = true
   const { backend } = exchange
+  const finish: typeof respond =
+    backend.ownInstances === undefined
+      ? respond
+      : (_, reply, options) => respond(exchange, corrected(exchange, method, args, reply, 'call'), options)
   const isBounded = args.AllowStale === true && args.MaxStaleDuration! > 0
   const isCovered = backend.lastKnown?.covers('http', method, args) === true
   if (!isBounded && !isCovered) {
@@ -73,6 +78,16 @@ async function callOrLastKnown<M extends IndexedMethod>(
   return (await backend.lastKnown!.read(method, args, options, fetch)).reply
 }
 
+function corrected<M extends Method>(
+  { backend, params }: RpcExchange,
+  method: M,
+  args: Args<M>,
+  reply: Reply<M>,
+  from: ReplySource,
+): Reply<M> {
+  return backend.ownInstances?.correct(method, args, reply, from, wantsPassing(params) === true) ?? reply
+}
+
 /** Methods whose error responses do not report a cache miss. */
 const SILENT_MISSES: ReadonlySet<CachedMethod> = new Set(['Catalog.ListDatacenters', 'Catalog.ListServices'])
 
@@ -101,7 +116,7 @@ export function fromCache<M extends CachedMethod>(
   return exchange.backend.cached(method, args, contextOf(exchange)).then(
     ({ reply, hit, ageMs }) => {
       startActivity(exchange.activity)
-      const response = finish(exchange, reply)
+      const response = finish(exchange, corrected(exchange, method, args, reply, 'cache'))
       if (hit) response.headers.unshift('Age', (ageMs / 1000).toFixed(0))
       response.headers.push('X-Cache', hit ? 'HIT' : 'MISS')
       return response

@@ -1,0 +1,74 @@
+/**
+ * Applies what a client agent knows of its own instances (core/live/own-rows.ts) to each reply that no server with a
+ * leader has just given. Results are held uncorrected, so an instance that recovers is returned again.
+ */
+import { NANOS_PER_MS, type Nanos } from '../../base/text/units.ts'
+import { OwnRows, type OwnRule } from '../../core/live/own-rows.ts'
+import type { OwnState } from '../../core/local/own-state.ts'
+import type { Args, Method, Reply } from '../../model/rpc.ts'
+import type { OwnInstances, ReplySource } from '../../serve/own-instances.ts'
+import { type ReadArgs, type Result, tagsOf } from './last-known/queries.ts'
+
+/** A result that is kept current is confirmed more often than this. */
+const CURRENT_NANOS_MAX: Nanos = 5_000 * NANOS_PER_MS
+
+/** The field of a reply that has instances, and the method of `OwnRows` that corrects it. */
+const SHAPES: Partial<Record<Method, readonly [field: keyof Result, correction: keyof OwnRows]>> = {
+  'Health.ServiceNodes': ['Nodes', 'instances'],
+  'PreparedQuery.Execute': ['Nodes', 'selectedInstances'],
+  'Catalog.ServiceNodes': ['ServiceNodes', 'catalogRows'],
+  'Catalog.NodeServices': ['NodeServices', 'node'],
+  'Catalog.NodeServiceList': ['NodeServices', 'node'],
+  'Health.ChecksInState': ['HealthChecks', 'checks'],
+  'Health.NodeChecks': ['HealthChecks', 'checks'],
+  'Health.ServiceChecks': ['HealthChecks', 'checks'],
+}
+
+export interface OwnInstancesDeps {
+  datacenter: string
+  nodeName: string
+  own: OwnState
+}
+
+export function ownInstances({ datacenter, nodeName, own }: OwnInstancesDeps): OwnInstances {
+  /** The last correction of each list, which lasts until the list or the local state changes. */
+  const corrections = new WeakMap<object, { revision: number; ruleKey: string; corrected: object }>()
+
+  function isLocal({ Datacenter, PeerName }: ReadArgs, result: Result): boolean {
+    // A prepared query may have failed over.
+    return (result.Datacenter || Datacenter || datacenter) === datacenter && !PeerName && !result.PeerName
+  }
+
+  return {
+    correct<M extends Method>(method: M, args: Args<M>, reply: Reply<M>, from: ReplySource, onlyPassing: boolean) {
+      const shape = SHAPES[method]
+      const result = reply as Result & { streamed?: boolean }
+      if (shape === undefined || (from === 'call' && result.KnownLeader && !result.streamed)) return reply
+      const [field, correction] = shape
+      const rows = result[field] as object | null | undefined
+      if (!rows || !isLocal(args as ReadArgs, result)) return reply
+      const rule = ruleOf(method, args as ReadArgs, result, from, onlyPassing)
+      const [revision, ruleKey] = [own.revision(), correction + JSON.stringify(rule)]
+      let known = corrections.get(rows)
+      if (known?.revision !== revision || known.ruleKey !== ruleKey) {
+        known = { revision, ruleKey, corrected: new OwnRows(nodeName, own, rule)[correction](rows as never) }
+        corrections.set(rows, known)
+      }
+      return known.corrected === rows ? reply : ({ ...result, [field]: known.corrected } as Reply<M>)
+    },
+  }
+}
+
+function ruleOf(method: Method, args: ReadArgs, result: Result, from: ReplySource, onlyPassing: boolean): OwnRule {
+  const { Filter = '', State = 'any' } = args
+  // Only the servers know the tags of a prepared query, and the cache does not refresh its result.
+  const isPrepared = method === 'PreparedQuery.Execute'
+  const isCurrent = from !== 'last-known' && result.KnownLeader && result.LastContact <= CURRENT_NANOS_MAX
+  return {
+    onlyPassing,
+    tags: isPrepared || Filter.includes('Tags') ? 'any' : (tagsOf(args) ?? []),
+    selectsStatus: Filter !== '' || State !== 'any',
+    isOutOfTouch: isPrepared || !isCurrent,
+    omitsFailing: from === 'last-known',
+  }
+}
