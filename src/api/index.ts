@@ -18,6 +18,7 @@ export type {
   MonitorsReply,
   MonitorTotals,
 } from '../model/catalog/agentless.ts'
+export type { ConditionalTagState } from '../model/catalog/conditional-tag-state.ts'
 export type {
   DnsExplainedType,
   DnsExplanation,
@@ -69,6 +70,7 @@ export type {
   AgentService,
   AgentTokenKind,
   CheckDefinition,
+  ConditionalTagDefinition,
   ProfileKind,
   ServiceDefinition,
 } from './endpoints/agent.ts'

@@ -85,6 +85,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'agent.version': ({ agent }) => agent.version(),
   'agent.prometheus': ({ agent }) => agent.prometheus(),
   'agent.checks': ({ agent }) => agent.checks(),
+  'agent.conditionalTags': ({ agent }) => agent.conditionalTags(),
   'agent.registerService': ({ agent }) => agent.registerService({ Name: 's' }),
   'agent.deregisterService': ({ agent }) => agent.deregisterService('s'),
   'agent.registerCheck': ({ agent }) => agent.registerCheck({ Name: 'c', TTL: '1s' }),

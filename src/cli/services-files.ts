@@ -37,10 +37,19 @@ export function servicesOfFiles(paths: readonly string[]): { services: ApiServic
 
 const proxyJson = jsonOf(apiProxyConfig)
 
-function apiService({ service, checks, sidecar }: ServiceDefinition): ApiService {
+function apiService({
+  service,
+  checks,
+  conditionalTags,
+  sidecar,
+  token: _,
+  ...unhandled
+}: ServiceDefinition): ApiService {
+  // A new part of a definition must be sent too.
+  unhandled satisfies Record<string, never>
   const { Service: Name, ID, Connect, Proxy: proxy, ...settings } = service
   const hasConnect = Connect.Native || sidecar !== undefined
-  return omitEmpty({
+  const definition = omitEmpty({
     Name,
     ID: ID === Name ? undefined : ID,
     ...settings,
@@ -50,6 +59,10 @@ function apiService({ service, checks, sidecar }: ServiceDefinition): ApiService
       : undefined,
     Checks: checks.length === 0 ? undefined : checks.map(apiCheck),
   }) as unknown as ApiService
+  // An empty list is sent too, since it removes those that the service has.
+  if (conditionalTags)
+    definition.ConditionalTags = conditionalTags.map(({ tag, run }) => ({ Tag: tag, ...apiRun(run) }))
+  return definition
 }
 
 const DURATIONS = new Set(
@@ -61,12 +74,19 @@ const DURATIONS = new Set(
 const ON_BY_DEFAULT = 'H2PingUseTLS'
 
 function apiCheck({ id, name, notes, status, run }: CheckDefinition): ApiCheck {
+  return {
+    ...omitEmpty({ CheckID: id, Name: name, Notes: notes, Status: status as ApiCheck['Status'] }),
+    ...apiRun(run),
+  }
+}
+
+function apiRun(run: CheckDefinition['run']): ApiCheck {
   const fields = Object.entries(run).map(([field, value]) => {
     if (DURATIONS.has(field)) return [field, value === 0 ? '' : formatGoDuration(Number(value))]
     if (field === ON_BY_DEFAULT) return [field, undefined]
     return [field === 'ScriptArgs' ? 'Args' : field, value]
   })
-  const check = omitEmpty({ CheckID: id, Name: name, Notes: notes, Status: status, ...Object.fromEntries(fields) })
+  const check = omitEmpty(Object.fromEntries(fields))
   return run.H2PING === '' ? check : { ...check, [ON_BY_DEFAULT]: run[ON_BY_DEFAULT] }
 }
 

@@ -13,6 +13,8 @@ import type { Profiler } from '../host/host.ts'
 import type { Scheduler } from '../host/scheduler.ts'
 import type { NodeService } from '../model/catalog/catalog.ts'
 import type { CheckSettings, ExposedCheck } from '../model/catalog/check-settings.ts'
+import type { ConditionalTagState } from '../model/catalog/conditional-tag-state.ts'
+import type { ConditionalTag } from '../model/catalog/conditional-tags.ts'
 import type { HealthCheck } from '../model/catalog/health.ts'
 import type { Origin } from '../model/catalog/origin.ts'
 import type { CertificateReport } from '../model/cluster/certificates.ts'
@@ -51,6 +53,10 @@ export interface ServiceRegistration {
   checks: CheckRegistration[]
   token: string
   replaceExistingChecks: boolean
+  /** If they are omitted, the service keeps those that it has. */
+  conditionalTags?: readonly ConditionalTag[] | undefined
+  /** For a sidecar that inherits its tags: the ID of its service. */
+  tagsFrom?: string | undefined
 }
 
 /** A check registration: the check and how to run it. */
@@ -91,6 +97,7 @@ export interface Self {
   shownChecks(): HealthCheck[]
   /** Waits briefly if the agent has only just asked the servers for its drains. */
   whenDrainsKnown?(): Promise<unknown> | undefined
+  conditionalTags(): ConditionalTagState[]
   /** The HTTP and gRPC checks of a service that its proxy exposes, by check ID. */
   exposedChecks(serviceId: string): ExposedCheck[]
   /** Port range for sidecars that do not specify a port. */

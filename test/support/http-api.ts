@@ -260,6 +260,7 @@ function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
       },
     ],
     services: () => local.services(),
+    conditionalTags: () => local.conditionalTags(),
     exposedChecks: (service) => local.exposedChecks(service),
     checks: () => local.checks(),
     shownChecks: () => local.checks().map(({ check }) => check),

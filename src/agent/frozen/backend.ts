@@ -55,6 +55,7 @@ function frozenSelf({ config, host }: FrozenDeps): Self {
     services: notInSnapshot,
     checks: notInSnapshot,
     shownChecks: notInSnapshot,
+    conditionalTags: notInSnapshot,
     exposedChecks: notInSnapshot,
     events: notInSnapshot,
     nextEvent: notInSnapshot,

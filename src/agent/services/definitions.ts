@@ -6,6 +6,7 @@
 import { quoteGo } from '../../base/go/quote.ts'
 import type { LocalDefinitions } from '../../core/local/local.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
+import { conditionalTagsError } from '../../model/catalog/conditional-tags.ts'
 import { checkRunError, taggedAddressError } from '../../model/catalog/registration-rules.ts'
 import { withDefaultPort } from '../../model/catalog/service-ports.ts'
 import { ConsulError, refused } from '../../model/errors.ts'
@@ -81,10 +82,16 @@ function validateChecks(what: string, checks: readonly Check[]): void {
   }
 }
 
-function serviceError({ service, checks }: ServiceRegistration, scriptsEnabled: boolean): string | undefined {
+function serviceError(registration: ServiceRegistration, scriptsEnabled: boolean): string | undefined {
+  const { service, checks, conditionalTags = [] } = registration
   if (service.Service === '') return 'Service name missing'
-  const script = !scriptsEnabled && checks.some(({ run }) => isScript(run))
-  return serviceIdError(service) ?? taggedAddressError(service) ?? (script ? NO_SCRIPTS : undefined)
+  const script = !scriptsEnabled && [...checks, ...conditionalTags].some(({ run }) => isScript(run))
+  return (
+    serviceIdError(service) ??
+    taggedAddressError(service) ??
+    conditionalTagsError(service, conditionalTags) ??
+    (script ? NO_SCRIPTS : undefined)
+  )
 }
 
 function standaloneCheckError({ run }: Check, scriptsEnabled: boolean): string | undefined {

@@ -145,6 +145,8 @@ export class LocalDriver {
         this.#aliasWatches.get(effect.request)?.stop()
         this.#aliasWatches.delete(effect.request)
         return
+      case 'retagged':
+        return
       case 'done':
         return void this.#finishWhenWritten(effect.ticket)
       case 'answer':

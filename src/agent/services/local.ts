@@ -39,6 +39,7 @@ export interface RunningLocal {
     | 'shownChecks'
     | 'whenDrainsKnown'
     | 'exposedChecks'
+    | 'conditionalTags'
     | 'registerService'
     | 'deregisterService'
     | 'registerCheck'
@@ -146,6 +147,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       checks: () => core.checks(),
       shownChecks: () => withMirrors([...core.checks().map(({ check }) => check), ...drains.checks()]),
       whenDrainsKnown: () => drains.whenKnown(),
+      conditionalTags: () => core.conditionalTags(),
       exposedChecks: (service) => core.exposedChecks(service),
       async registerService(given, givenSidecar, confirm) {
         const use = serviceUse(given.service) ?? serviceUse(givenSidecar?.service)

@@ -3,6 +3,7 @@
 import type { Millis } from '../../base/text/units.ts'
 import type { NodeService, ServiceAddress, Weights } from '../../model/catalog/catalog.ts'
 import type { CheckSettings } from '../../model/catalog/check-settings.ts'
+import type { ConditionalTagState } from '../../model/catalog/conditional-tag-state.ts'
 import type { DnsExplainedType, DnsExplanation } from '../../model/catalog/dns-explanation.ts'
 import type { CheckStatus, HealthCheck } from '../../model/catalog/health.ts'
 import type { ServiceSettings } from '../../model/catalog/service.ts'
@@ -65,6 +66,15 @@ export interface CheckDefinition {
   DeregisterCriticalServiceAfter?: string
 }
 
+/** A tag that the instance has only while a probe passes. The probe is defined like a check with an interval. */
+export interface ConditionalTagDefinition
+  extends Omit<
+    CheckDefinition,
+    'CheckID' | 'Name' | 'Notes' | 'Status' | 'TTL' | 'AliasNode' | 'AliasService' | 'DeregisterCriticalServiceAfter'
+  > {
+  Tag: string
+}
+
 export interface ProxyDefinition {
   DestinationServiceName?: string
   DestinationServiceID?: string
@@ -87,6 +97,8 @@ export interface ServiceDefinition {
   Name: string
   Kind?: string
   Tags?: string[]
+  /** A Proconsul extension. If it is omitted, a registered service keeps those that it has; `[]` removes them. */
+  ConditionalTags?: ConditionalTagDefinition[]
   Port?: number
   /** Named ports, instead of `Port`. Exactly one is the default. */
   Ports?: { Name: string; Port: number; Default?: boolean }[]
@@ -229,6 +241,8 @@ export interface Agent {
    */
   prometheus(options?: RequestOptions): Promise<string>
   checks(options?: RequestOptions): Promise<Record<string, HealthCheck>>
+  /** The conditional tags of the local services. A Proconsul extension. */
+  conditionalTags(options?: RequestOptions): Promise<ConditionalTagState[]>
   registerService(service: ServiceDefinition, options?: RequestOptions): Promise<void>
   deregisterService(id: string, options?: RequestOptions): Promise<void>
   registerCheck(check: CheckDefinition & { ServiceID?: string }, options?: RequestOptions): Promise<void>
@@ -335,6 +349,7 @@ export function makeAgent(caller: Caller): Agent {
       return bodyText(expectOk(await caller.send('GET', '/v1/agent/metrics', options, { format: 'prometheus' })))
     },
     checks: (options) => read('/v1/agent/checks', options),
+    conditionalTags: (options) => read('/v1/agent/conditional-tags', options),
     registerService: (service, options) => put('/v1/agent/service/register', options, service),
     deregisterService: (id, options) => put(`/v1/agent/service/deregister/${escapePath(id)}`, options),
     // Unlike a service's check, a standalone one has its ID in `ID`.

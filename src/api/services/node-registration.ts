@@ -20,9 +20,10 @@ const AGENT_ONLY = new Set([
  * @throws RangeError if the definition has no name, or needs an agent
  */
 export function nodeRegistration(node: string, definition: ServiceDefinition): CatalogRegistrationInput {
-  const { Name, Kind, Check, Checks = [], Connect, ...settings } = definition
+  const { Name, Kind, Check, Checks = [], Connect, ConditionalTags, ...settings } = definition
   if (!Name) throw new RangeError('the service needs a name')
   if (Connect?.SidecarService) throw new RangeError('a sidecar service needs an agent: register the proxy separately')
+  if (ConditionalTags?.length) throw new RangeError('conditional tags need an agent, which runs their probes')
   const ID = definition.ID || Name
   const checks = Check === undefined ? Checks : [Check, ...Checks]
   return {

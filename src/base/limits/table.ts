@@ -65,6 +65,8 @@ export const FREE_FORM_VALUES_MAX = limit(32_768, 'free-form values of a service
 export const REGISTERED_CHECKS_MAX = limit(10_000, 'checks in one catalog registration', '413')
 /** An agent starts them in one step, of up to 80 ms. */
 export const CHECKS_MAX = limit(4096, 'checks of one service of an agent, or in one list of a session', '413')
+/** Each has a probe, and each change writes the service with all its checks. */
+export const CONDITIONAL_TAGS_MAX = limit(64, 'conditional tags of one service', '400')
 /** Reads and snapshots repeat the tags for each check. */
 export const COPIED_TAG_BYTES_MAX = limit(
   16 << 20,

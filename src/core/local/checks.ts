@@ -16,7 +16,7 @@ import { type Aliases, makeAliases } from './aliases.ts'
 import { wasDeclaredFailed } from './carry-over.ts'
 import type { CheckTimers } from './handover-format.ts'
 import type { LocalContext } from './messages.ts'
-import { Probes } from './probes.ts'
+import { type AttemptIds, Probes } from './probes.ts'
 import type { LocalState } from './state.ts'
 import { TtlTimers } from './ttl-timers.ts'
 
@@ -40,12 +40,12 @@ export class Checks {
   readonly #reapable = new Set<string>()
   #nextReap: Instant | null = null
 
-  constructor(context: LocalContext, state: LocalState, random: Random) {
+  constructor(context: LocalContext, state: LocalState, random: Random, attempts: AttemptIds) {
     this.#context = context
     this.#state = state
     this.#random = random
     const update = this.update.bind(this)
-    this.probes = new Probes(context, random, update)
+    this.probes = new Probes(context, random, attempts, update)
     this.aliases = makeAliases(context, state, update)
   }
 

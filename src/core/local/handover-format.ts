@@ -33,6 +33,14 @@ export interface HandedService extends HandedEntry<NodeService> {
   virtualAddresses?: Record<string, ServiceAddress> | undefined
   isRetagged?: boolean
   isWithdrawn?: boolean
+  conditionalTags?: HandedTag[] | undefined
+}
+
+export interface HandedTag {
+  tag: string
+  isPresent?: boolean
+  output?: string
+  probe?: ProbeProgress | undefined
 }
 
 export interface HandedCheck extends HandedEntry<HealthCheck> {

@@ -10,6 +10,7 @@ import { NO_SERVICE } from '../../model/catalog/service.ts'
 import { centralConfigRequest } from '../../model/config-entries/central-config.ts'
 import { sameDestination, withStateOf } from './carry-over.ts'
 import type { Checks } from './checks.ts'
+import type { ConditionalTags } from './conditional-tags.ts'
 import type { HandedCheck, HandedService, LocalHandover } from './handover-format.ts'
 import type { LocalSettings } from './messages.ts'
 import { sameData } from './same.ts'
@@ -20,10 +21,11 @@ interface HandoverContext {
   settings: LocalSettings
   state: LocalState
   checks: Checks
+  tags: ConditionalTags
   now: Instant
 }
 
-export function saveHandover({ settings, state, checks, now }: HandoverContext): LocalHandover {
+export function saveHandover({ settings, state, checks, tags, now }: HandoverContext): LocalHandover {
   const services = [...state.services].flatMap(([id, entry]): HandedService | [] => {
     if (entry.service === null) return []
     return {
@@ -36,6 +38,7 @@ export function saveHandover({ settings, state, checks, now }: HandoverContext):
       virtualAddresses: entry.virtualAddresses,
       isRetagged: state.retagged.has(id),
       isWithdrawn: state.withdrawn.has(id),
+      conditionalTags: tags.handover(now, id),
     }
   })
   const handedChecks = [...state.checks].flatMap(([id, entry]): HandedCheck | [] => {
@@ -64,11 +67,11 @@ export function applyHandover(context: HandoverContext, handover: LocalHandover)
   checks.pauseTtls(now)
   state.shortRestart = !handover.followsOutage
   state.nodeDirty = !sameData(handover.syncedNode, nodeInfo(settings))
-  for (const service of handover.services ?? []) continueService(state, service)
+  for (const service of handover.services ?? []) continueService(context, service)
   for (const check of handover.checks ?? []) continueCheck(context, check)
 }
 
-function continueService(state: LocalState, handed: HandedService): void {
+function continueService({ state, tags, now }: HandoverContext, handed: HandedService): void {
   const row = { ...NO_SERVICE, ...handed.row }
   const id = row.ID
   if (handed.listedName !== undefined) state.listed.setService({ ...row, Service: handed.listedName })
@@ -85,6 +88,7 @@ function continueService(state: LocalState, handed: HandedService): void {
     entry.service = { ...entry.service, Tags: row.Tags }
     state.copyToChecks(entry.service)
   }
+  if (handed.conditionalTags !== undefined) tags.continueFrom(now, row, handed.conditionalTags)
 }
 
 function continueCheck({ settings, state, checks, now }: HandoverContext, handed: HandedCheck): void {

@@ -158,6 +158,8 @@ export function describeEffect(effect: Exclude<LocalEffect, { kind: 'store' }>):
       if ('CheckID' in args && args.CheckID) what.push(`check ${args.CheckID}`)
       return `call ${effect.method} ${what.join(', ')}`.trimEnd()
     }
+    case 'retagged':
+      return `retagged ${effect.id}`
     case 'done':
       return `done ${effect.ticket}`
     case 'answer':

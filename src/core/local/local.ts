@@ -10,12 +10,14 @@ import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { ExposedCheck } from '../../model/catalog/check-settings.ts'
+import type { ConditionalTagState } from '../../model/catalog/conditional-tag-state.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { originOf } from '../../model/catalog/origin.ts'
 import { maintenanceCheck } from '../../model/catalog/registration-defaults.ts'
 import { Answers } from './answers.ts'
 import { hasDefaultsFor } from './carry-over.ts'
 import { Checks, earliest } from './checks.ts'
+import { ConditionalTags } from './conditional-tags.ts'
 import { exposedChecksOf, updateExposedChecks } from './exposed.ts'
 import { saveHandover } from './handover.ts'
 import type { LocalHandover } from './handover-format.ts'
@@ -86,6 +88,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
   #steps = 0
   readonly own = ownState(this.#state, () => this.#steps)
   readonly #checks: Checks
+  readonly #tags: ConditionalTags
   readonly #sync: Sync
   readonly #undo = new UndoLog()
   readonly #registry: Registry
@@ -104,13 +107,15 @@ export class Local implements Core<LocalInput, LocalEffect> {
       log: (level, message, fields = {}, part) =>
         this.#effects.push({ kind: 'log', part: part ?? '', level, message, fields }),
     }
-    this.#checks = new Checks(this.#context, this.#state, random)
+    const attempts = { next: 1 }
+    this.#checks = new Checks(this.#context, this.#state, random, attempts)
+    this.#tags = new ConditionalTags(this.#context, this.#state, random, attempts)
     this.#answers = new Answers(this.#context, this.#undo, (ticket) => this.#rollBack(ticket))
     this.#sync = new Sync(
       { ...this.#context, state: this.#state, checks: this.#checks, answers: this.#answers },
       random,
     )
-    this.#registry = new Registry(this.#context, this.#state, this.#checks, this.#undo)
+    this.#registry = new Registry(this.#context, this.#state, this.#checks, this.#tags, this.#undo)
   }
 
   step(now: Instant, input: LocalInput | Tick): void {
@@ -128,6 +133,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
       this.#registry.removeService(reaped.service, originOf('critical-timeout'))
       this.#context.log('info', 'Check for service has been critical for too long; deregistered service', reaped)
     }
+    this.#tags.tick(now)
     this.#sync.tick(now)
     this.#answers.tick(now)
   }
@@ -137,7 +143,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
   }
 
   wakeAt(): Instant | null {
-    return earliest(this.#checks.wakeAt(), this.#sync.wakeAt(), this.#answers.wakeAt())
+    return earliest(this.#checks.wakeAt(), this.#tags.wakeAt(), this.#sync.wakeAt(), this.#answers.wakeAt())
   }
 
   /** In the order of registration. */
@@ -167,6 +173,10 @@ export class Local implements Core<LocalInput, LocalEffect> {
     return found
   }
 
+  conditionalTags(): ConditionalTagState[] {
+    return this.#tags.states()
+  }
+
   exposedChecks(service: string): ExposedCheck[] {
     return exposedChecksOf(this.#state, service)
   }
@@ -188,7 +198,13 @@ export class Local implements Core<LocalInput, LocalEffect> {
 
   /** The state that the next program needs after a restart in place. */
   handover(now: Instant): LocalHandover {
-    return saveHandover({ settings: this.#context.settings, state: this.#state, checks: this.#checks, now })
+    return saveHandover({
+      settings: this.#context.settings,
+      state: this.#state,
+      checks: this.#checks,
+      tags: this.#tags,
+      now,
+    })
   }
 
   #request(now: Instant, request: LocalRequest): void {
@@ -245,12 +261,16 @@ export class Local implements Core<LocalInput, LocalEffect> {
       case 'restore':
         this.#restored = true
         this.#state.shortRestart = !input.outage
-        return restoreFiles({ ...this.#context, state: this.#state, checks: this.#checks, registry, now }, input)
+        return restoreFiles(
+          { ...this.#context, state: this.#state, checks: this.#checks, tags: this.#tags, registry, now },
+          input,
+        )
       case 'drain':
         return this.#checks.pauseTtls(now)
       case 'start':
         this.#checks.resumeTtls(now)
         for (const id of this.#state.restoredChecks) this.#checks.probes.runEarly(id)
+        this.#tags.start()
         return this.#sync.start(now)
       case 'stop':
         return this.#sync.stop()
@@ -267,6 +287,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
       case 'failed':
         return this.#sync.onResult(now, input)
       case 'probed':
+        this.#tags.probed(now, input.attempt, input.result)
         return this.#checks.probes.probed(now, input.attempt, input.result)
       case 'alias-answer':
         return this.#checks.aliases.onResponse(now, input.request, input.health)

@@ -4,6 +4,7 @@ import type { Fields, Level } from '../../base/logging/log.ts'
 import type { Millis, WallMs } from '../../base/text/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { CheckSettings, Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
+import type { ConditionalTag } from '../../model/catalog/conditional-tags.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Locality } from '../../model/catalog/node.ts'
 import type { Origin } from '../../model/catalog/origin.ts'
@@ -60,7 +61,15 @@ export interface LocalCheckRegistration {
   token: string
 }
 
-export interface LocalServiceRegistration {
+/** Where a service gets tags besides its declared ones. */
+export interface TagSources {
+  /** If a request omits them, the service keeps those that it has, as it keeps its checks. */
+  conditionalTags?: readonly ConditionalTag[] | undefined
+  /** For a sidecar that inherits its tags: the ID of its service. */
+  tagsFrom?: string | undefined
+}
+
+export interface LocalServiceRegistration extends TagSources {
   service: NodeService
   checks: LocalCheckRegistration[]
   token: string
@@ -198,6 +207,8 @@ export type LocalEffect =
    */
   | { kind: 'follow-defaults'; id: string; request: CentralConfigRequest }
   | { kind: 'unfollow-defaults'; id: string }
+  /** A probe has changed a service's tags, which those who watch the service must learn. */
+  | { kind: 'retagged'; id: string }
   /** The request took effect. Report `written` once its `store` effect has completed. */
   | { kind: 'done'; ticket: number }
   /** Respond to the caller. With a refusal, the request has been undone. */

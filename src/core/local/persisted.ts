@@ -10,20 +10,28 @@ import { type HealthCheck, healthCheck, NO_CHECK } from '../../model/catalog/hea
 import { NO_SERVICE, type NodeService, SERVICE_SETTINGS } from '../../model/catalog/service.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import { omit } from '../../model/field-tables.ts'
-import type { PersistedFiles } from './messages.ts'
+import type { PersistedFiles, TagSources } from './messages.ts'
 import { readField, readFields } from './persisted-fields.ts'
 import { readCentralDefaults } from './persisted-proxy.ts'
-import { readInteger, readObject, readString } from './untrusted.ts'
+import { readInteger, readObject, readObjects, readString } from './untrusted.ts'
 
 /** Consul's source name for registrations through the API. */
 const SOURCE = 'remote'
 
-export function persistedService(service: NodeService, token: string): unknown {
+/**
+ * Consul and release 0.5.0 ignore the sources of further tags, and so register only the declared ones.
+ * @param service with only its declared tags
+ */
+export function persistedService(service: NodeService, token: string, sources: TagSources = {}): unknown {
+  const { conditionalTags = [], tagsFrom } = sources
+  const ConditionalTags = conditionalTags.map(({ tag, run }) => ({ Tag: tag, ChkType: run }))
   return {
     Token: token,
     Service: service,
     Source: SOURCE,
     LocallyRegisteredAsSidecar: service.LocallyRegisteredAsSidecar,
+    ...(ConditionalTags.length > 0 && { ConditionalTags }),
+    ...(tagsFrom !== undefined && { TagsFrom: tagsFrom }),
   }
 }
 
@@ -48,13 +56,22 @@ export function persistedState(id: string, status: string, output: string, expir
   return { CheckID: id, Status: status, Output: output, Expires: Math.floor(expires / 1000) }
 }
 
-export function readService(raw: unknown): { service: NodeService; token: string } | undefined {
+export function readService(raw: unknown): ({ service: NodeService; token: string } & TagSources) | undefined {
   const file = readObject(raw)
   const settings = readFields(SERVICE_SETTINGS, file?.Service)
   const ID = settings.ID || settings.Service
   if (file === undefined || ID === '') return undefined
   const LocallyRegisteredAsSidecar = file.LocallyRegisteredAsSidecar === true
-  return { token: readString(file.Token), service: { ...NO_SERVICE, ...settings, ID, LocallyRegisteredAsSidecar } }
+  const service = { ...NO_SERVICE, ...settings, ID, LocallyRegisteredAsSidecar }
+  return { token: readString(file.Token), service, ...readTagSources(file) }
+}
+
+function readTagSources({ ConditionalTags, TagsFrom }: Record<string, unknown>): TagSources {
+  const conditionalTags = readObjects(ConditionalTags)
+    .map(({ Tag, ChkType }) => ({ tag: readString(Tag), run: readField(checkSettings, ChkType) }))
+    .filter(({ tag }) => tag !== '')
+  const tagsFrom = readString(TagsFrom)
+  return { ...(conditionalTags.length > 0 && { conditionalTags }), ...(tagsFrom !== '' && { tagsFrom }) }
 }
 
 export function persistedServices(files: PersistedFiles): NodeService[] {

@@ -38,6 +38,11 @@ interface Schedule {
 /** Sets a check's status and output; `provisional` if they count only because no status is known. */
 type Update = (now: Instant, id: string, status: string, output: string, provisional?: boolean) => void
 
+/** Shared by all schedulers of a core, so that a result belongs to only one. */
+export interface AttemptIds {
+  next: number
+}
+
 export class Probes {
   readonly #context: LocalContext
   readonly #random: Random
@@ -49,11 +54,12 @@ export class Probes {
   readonly #earlyQueue = new Set<string>()
   /** The checks whose early attempt is in flight, with the time of their first regular one. */
   readonly #early = new Map<string, Instant>()
-  #nextAttempt = 1
+  readonly #attempts: AttemptIds
 
-  constructor(context: LocalContext, random: Random, update: Update) {
+  constructor(context: LocalContext, random: Random, attempts: AttemptIds, update: Update) {
     this.#context = context
     this.#random = random
+    this.#attempts = attempts
     this.#update = update
   }
 
@@ -169,7 +175,7 @@ export class Probes {
   #attempt(id: string): void {
     const schedule = this.#schedules.get(id)!
     this.#earlyQueue.delete(id)
-    schedule.attempt = this.#nextAttempt++
+    schedule.attempt = this.#attempts.next++
     this.#inFlight.set(schedule.attempt, id)
     this.#context.emit({ kind: 'probe', attempt: schedule.attempt, check: id, probe: schedule.probe })
   }

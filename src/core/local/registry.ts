@@ -8,6 +8,7 @@ import { fold } from '../../base/text/text.ts'
 import { type Instant, NANOS_PER_MS, type WallMs } from '../../base/text/units.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import { type CheckSettings, checkType, NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
+import { NOT_WITH_OVERRIDE } from '../../model/catalog/conditional-tags.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { originOf, type Origin as Removal } from '../../model/catalog/origin.ts'
 import {
@@ -26,11 +27,18 @@ import {
 import { sidecarId } from '../../model/mesh/sidecar.ts'
 import { hasDefaultsFor, sameDestination, withStateOf } from './carry-over.ts'
 import { type Checks, catalogCheck } from './checks.ts'
+import type { ConditionalTags } from './conditional-tags.ts'
 import { byId, type DefinedCheck, definedChecks, namedChecks } from './definitions.ts'
-import type { LocalCheckRegistration, LocalContext, LocalDefinitions, LocalServiceRegistration } from './messages.ts'
+import type {
+  LocalCheckRegistration,
+  LocalContext,
+  LocalDefinitions,
+  LocalServiceRegistration,
+  TagSources,
+} from './messages.ts'
 import { persistedCheck, persistedDefaults, persistedService, persistedState } from './persisted.ts'
 import { sameData, sameService } from './same.ts'
-import type { LocalState } from './state.ts'
+import type { LocalState, ServiceEntry } from './state.ts'
 import { registrationToken } from './tokens.ts'
 import type { Previous, UndoLog } from './undo.ts'
 
@@ -40,16 +48,26 @@ type Origin = 'api' | 'defined' | 'service-defined'
 /** Consul's error message if a request is rejected; undefined on success. */
 export type Rejection = string | undefined
 
+interface ServiceOptions extends TagSources {
+  token: string
+  /** The serialized definition of a configured service. */
+  definition?: string | undefined
+  /** Its central configuration, if that is known. */
+  defaults?: CentralDefaults | undefined
+}
+
 export class Registry {
   readonly #context: LocalContext
   readonly #state: LocalState
   readonly #checks: Checks
+  readonly #tags: ConditionalTags
   readonly #undo: UndoLog
 
-  constructor(context: LocalContext, state: LocalState, checks: Checks, undo: UndoLog) {
+  constructor(context: LocalContext, state: LocalState, checks: Checks, tags: ConditionalTags, undo: UndoLog) {
     this.#context = context
     this.#state = state
     this.#checks = checks
+    this.#tags = tags
     this.#undo = undo
   }
 
@@ -61,17 +79,21 @@ export class Registry {
     if (given.Service === '') return 'Service name missing'
     const service = withServiceDefaults(given)
     const id = service.ID
+    const sources = definition === undefined ? this.#keptSources(service, rest) : rest
+    if (service.EnableTagOverride && sources.conditionalTags?.length)
+      return `Service ${quoteGo(id)}: ${NOT_WITH_OVERRIDE}; set ConditionalTags to an empty list to remove them`
     warnAboutNames(this.#context, service)
     const before = this.#liveChecksOf(id)
     const old = this.#state.service(id)
-    this.storeService(service, rest.token, definition, rest.defaults && usedDefaults(rest.defaults))
+    const defaults = rest.defaults && usedDefaults(rest.defaults)
+    this.storeService(now, service, { ...sources, token: rest.token, definition, defaults })
     if (service.EnableTagOverride) {
       // Repeating a registration does not undo the tags that were set in the catalog: a full sync adopts them first.
       if (old !== undefined && sameService(old, this.#state.service(id)!)) this.#state.needsFullSync = true
       else if (old !== undefined || definition === undefined) this.#state.retagged.add(id)
     }
     this.#checks.aliases.changed(id)
-    if (definition === undefined) this.#context.persist('services', id, persistedService(service, rest.token))
+    if (definition === undefined) this.#persistService(service)
     const named = namedChecks(id, rest.checks)
     for (const [CheckID, { check, run }] of named) {
       this.#storeCheck(now, checkOfService(check, CheckID, service), { run, token: rest.token }, 'api')
@@ -85,7 +107,8 @@ export class Registry {
   }
 
   /** Stores a service in the local state, merged with its known central configuration. */
-  storeService(given: NodeService, token: string, definition?: string, knownDefaults?: CentralDefaults): void {
+  storeService(now: Instant, given: NodeService, options: ServiceOptions): void {
+    const { token, definition, defaults: knownDefaults } = options
     // An inherited locality is not persisted, so that it follows the agent's configuration.
     const { locality } = this.#context.settings
     const service = locality === undefined || given.Locality !== undefined ? given : { ...given, Locality: locality }
@@ -101,12 +124,14 @@ export class Registry {
     if (old?.registered !== undefined && !old.deleted && !central) this.#unwatchDefaults(id)
     const replaced = old?.deleted ? undefined : old
     const virtualAddresses = sameDestination(replaced?.service, service) ? replaced?.virtualAddresses : undefined
-    const entry = { service, token, deleted: false, definition, virtualAddresses }
-    if (!central) return this.#state.setService(id, entry)
+    const tagging = this.#tags.taggingOf(service, options)
+    this.#tags.define(now, service, options.conditionalTags ?? [])
+    const entry = { service, token, deleted: false, definition, virtualAddresses, tagging }
+    if (!central) return this.#setService(entry)
     const defaults = knownDefaults ?? replaced?.defaults
     const awaitingDefaults = knownDefaults === undefined && !hasDefaultsFor(replaced, service)
     const merged = mergedService(service, defaults)
-    this.#state.setService(id, { ...entry, service: merged, registered: service, defaults, awaitingDefaults })
+    this.#setService({ ...entry, service: merged, registered: service, defaults, awaitingDefaults })
     if (knownDefaults !== undefined) this.#context.persist('services/configs', id, persistedDefaults(id, knownDefaults))
     this.#watchDefaults(id)
   }
@@ -123,6 +148,7 @@ export class Registry {
     entry.deleted = true
     entry.removal = removal
     this.#state.touchService(id)
+    this.#tags.remove(id)
     this.#checks.aliases.changed(id)
     if (entry.definition === undefined) this.#context.forget('services', id)
     if (entry.registered !== undefined) this.#unwatchDefaults(id)
@@ -214,16 +240,17 @@ export class Registry {
    */
   revert(now: Instant, previous: Previous): void {
     for (const [changed, entry] of previous.services) {
-      const service = entry?.registered ?? entry?.service
+      const service = entry?.service && withDeclaredTags(entry.registered ?? entry.service, entry)
       const current = this.#state.serviceIdLike(changed)
       if (current !== undefined && current !== service?.ID) this.removeService(current, undefined, false)
       if (entry && service) {
         const id = service.ID
         this.#checks.aliases.changed(id)
-        this.storeService(service, entry.token, entry.definition, entry.defaults)
+        const { token, definition, defaults, tagging } = entry
+        this.storeService(now, service, { ...tagging, token, definition, defaults })
         const { Locality, ...rest } = service
         const own = Locality === this.#context.settings.locality ? rest : service
-        if (entry.definition === undefined) this.#context.persist('services', id, persistedService(own, entry.token))
+        if (definition === undefined) this.#persistService(own)
         else this.#context.forget('services', id)
       }
     }
@@ -253,7 +280,7 @@ export class Registry {
     if (!restored) entry.awaitingDefaults = false
     if (sameData(entry.defaults, defaults)) return
     this.#context.persist('services/configs', id, persistedDefaults(id, defaults))
-    this.#state.setService(id, { ...entry, service: mergedService(entry.registered, defaults), defaults })
+    this.#setService({ ...entry, service: mergedService(entry.registered, defaults), defaults })
     // Writing the service without adopting the catalog's tags first would undo them.
     if (entry.registered.EnableTagOverride) this.#state.needsFullSync = true
   }
@@ -267,6 +294,26 @@ export class Registry {
   /** Restarts the central configuration watches with the agent's new tokens. */
   tokensChanged(): void {
     for (const id of this.#state.services.keys()) this.#watchDefaults(id)
+  }
+
+  #setService(entry: ServiceEntry & { service: NodeService }): void {
+    this.#state.setService(entry.service.ID, { ...entry, service: this.#tags.applied(entry.service, entry.tagging) })
+  }
+
+  /** @param service a stored service as it was registered */
+  #persistService(service: NodeService): void {
+    const entry = this.#state.services.get(service.ID)!
+    const file = persistedService(withDeclaredTags(service, entry), entry.token, entry.tagging)
+    this.#context.persist('services', service.ID, file)
+  }
+
+  /** Consul's clients know no conditional tags, so one that reads a service and registers it again omits them. */
+  #keptSources(service: NodeService, { conditionalTags, tagsFrom }: TagSources): TagSources {
+    if (conditionalTags !== undefined || tagsFrom !== undefined) return { conditionalTags, tagsFrom }
+    const old = this.#state.services.get(this.#state.serviceIdLike(service.ID) ?? '')?.tagging
+    // A `sidecar_service` says itself whether it inherits.
+    const inherited = service.LocallyRegisteredAsSidecar ? undefined : old?.tagsFrom
+    return { conditionalTags: old?.conditionalTags, tagsFrom: inherited }
   }
 
   /** The checks of a renamed service have tokens for its old name. */
@@ -358,7 +405,8 @@ export class Registry {
   /** Leaves an unchanged check alone, so that it keeps its schedule. */
   #loadCheck(now: Instant, id: string, { registration, service: owner }: DefinedCheck): void {
     const service = this.#state.service(owner ?? registration.check.ServiceID)
-    const definition = JSON.stringify([registration, service?.ID, service?.Service, service?.Tags])
+    const tags = service && withDeclaredTags(service, this.#state.services.get(service.ID)!).Tags
+    const definition = JSON.stringify([registration, service?.ID, service?.Service, tags])
     const old = this.#state.check(id)
     if (old?.definition === definition) return
     if (owner === undefined || service === undefined) this.addCheck(now, registration, 'defined')
@@ -366,6 +414,10 @@ export class Registry {
     const entry = this.#state.check(id)
     if (entry !== undefined) entry.definition = definition
   }
+}
+
+function withDeclaredTags(service: NodeService, { tagging }: ServiceEntry): NodeService {
+  return tagging === undefined ? service : { ...service, Tags: tagging.declared }
 }
 
 function warnAboutNames({ log }: LocalContext, { Service, Tags }: NodeService): void {

@@ -7,6 +7,7 @@ import type { Instant, WallMs } from '../../base/text/units.ts'
 import { ofService } from '../../model/catalog/registration-defaults.ts'
 import { isResumable } from './carry-over.ts'
 import { type Checks, catalogCheck } from './checks.ts'
+import type { ConditionalTags } from './conditional-tags.ts'
 import { applyHandover } from './handover.ts'
 import type { LocalContext, LocalInput } from './messages.ts'
 import { readCheck, readDefaults, readService, readState } from './persisted.ts'
@@ -16,6 +17,7 @@ import type { LocalState } from './state.ts'
 interface RestoreContext extends LocalContext {
   state: LocalState
   checks: Checks
+  tags: ConditionalTags
   registry: Registry
   now: Instant
 }
@@ -33,7 +35,7 @@ export function restoreFiles(
   if (handover !== undefined) applyHandover(context, handover)
 }
 
-function restoreService({ state, registry, log, forget }: RestoreContext, raw: unknown): void {
+function restoreService({ state, registry, now, log, forget }: RestoreContext, raw: unknown): void {
   const file = readService(raw)
   if (file === undefined) return log('error', 'Failed decoding service file')
   const id = file.service.ID
@@ -42,7 +44,7 @@ function restoreService({ state, registry, log, forget }: RestoreContext, raw: u
     log(state.service(id) ? 'debug' : 'warn', 'service exists, not restoring from file', { service: id })
     return forget('services', id)
   }
-  registry.storeService(file.service, file.token)
+  registry.storeService(now, file.service, file)
   log('debug', 'restored service definition from file', { service: id })
 }
 

@@ -14,6 +14,12 @@ import type { Origin } from '../../model/catalog/origin.ts'
 import { ofService } from '../../model/catalog/registration-defaults.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import { Listed } from './listed.ts'
+import type { TagSources } from './messages.ts'
+
+export interface Tagging extends TagSources {
+  /** The tags that the service has whatever its probes say. */
+  declared: NodeService['Tags']
+}
 
 export interface ServiceEntry {
   /** Null if it exists only in the catalog and must be deleted there. Never mutated. */
@@ -30,6 +36,8 @@ export interface ServiceEntry {
   awaitingDefaults?: boolean
   /** The virtual IPs that the servers added to its tagged addresses, as of the last full sync. */
   virtualAddresses?: Record<string, ServiceAddress> | undefined
+  /** Set if `service` may have more tags than it declares. */
+  tagging?: Tagging | undefined
   /** Its serialized definition, if it comes from the configuration. */
   definition?: string | undefined
 }

@@ -23,6 +23,7 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/agent/monitor': 'streams until the client disconnects; covered by the CLI tests',
   'GET /v1/operator/backups': 'a Proconsul extension; covered by the tests of scheduled backups',
   'GET /v1/operator/top': 'a Proconsul extension; covered by the operator tests',
+  'GET /v1/agent/conditional-tags': 'a Proconsul extension; covered by the tests of conditional tags',
   'GET /v1/agent/dns/explain': 'a Proconsul extension; covered by the tests of DNS explanations',
   'GET /v1/agent/top': 'a Proconsul extension; covered by the operator tests',
   'GET /v1/agent/metrics/certificates': 'added in Consul 2.0; covered by the certificate telemetry tests',

@@ -130,6 +130,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   }),
   'GET /v1/agent/services': (i) => ({ query: { filter: i.filter('Meta.k') } }),
   'GET /v1/agent/checks': (i) => ({ query: { filter: i.filter('Notes') } }),
+  'GET /v1/agent/conditional-tags': () => ({}),
   'GET /v1/agent/members': (i) => ({ query: { filter: `Name == "${i.pick([LOCAL, 'none'])}"` } }),
   ...each(
     (i) => ({ rest: i.serviceId() }),

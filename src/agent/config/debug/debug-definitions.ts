@@ -65,11 +65,14 @@ function debugServiceCheck({ id, name, notes, status, run }: CheckDefinition): D
   return { ...runFields(run), CheckID: id, Name: name, Notes: notes, ProxyGRPC: '', ProxyHTTP: '', Status: status }
 }
 
-export function debugService({ service, checks, sidecar }: ServiceDefinition): DebugFields {
+export function debugService({ service, checks, conditionalTags, sidecar }: ServiceDefinition): DebugFields {
   const { Proxy: proxy, Connect, Kind } = service
   return {
     ...debugFields(omit(SERVICE_SETTINGS, 'Service'), service),
     Checks: checks.map(debugServiceCheck),
+    ...(conditionalTags && {
+      ConditionalTags: conditionalTags.map(({ tag, run }) => ({ Tag: tag, ...runFields(run) })),
+    }),
     Connect:
       Connect.Native || sidecar !== undefined
         ? {

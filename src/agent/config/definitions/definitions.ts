@@ -7,6 +7,13 @@
 import { quoteGo } from '../../../base/go/quote.ts'
 import type { ConnectProxyConfig, NodeService, ServiceKind, Upstream } from '../../../model/catalog/catalog.ts'
 import { checkSettings } from '../../../model/catalog/check-settings.ts'
+import {
+  type ConditionalTag,
+  conditionalTag,
+  conditionalTagsError,
+  declaredTags,
+  PROBE_SETTINGS,
+} from '../../../model/catalog/conditional-tags.ts'
 import { serviceMetaError, weightsError } from '../../../model/catalog/registration-rules.ts'
 import { NO_SERVICE, SERVICE_SETTINGS } from '../../../model/catalog/service.ts'
 import { serviceError } from '../../../model/catalog/service-rules.ts'
@@ -116,7 +123,24 @@ function buildService(block: Settings, problems: string[]): ServiceDefinition {
   const service: NodeService = { ...NO_SERVICE, ...settings }
   if (Object.keys(service.TaggedAddresses ?? {}).length === 0) service.TaggedAddresses = null
   if (!service.Locality?.Region && !service.Locality?.Zone) delete service.Locality
-  return { service, checks: built, token: text(block.token), sidecar }
+  const conditionalTags = buildConditionalTags(service, block.conditional_tags, problems)
+  return { service, checks: built, conditionalTags, token: text(block.token), sidecar }
+}
+
+function buildConditionalTags(
+  service: NodeService,
+  setting: Setting | undefined,
+  problems: string[],
+): ConditionalTag[] | undefined {
+  if (setting === undefined) return undefined
+  const report = { path: `service[${service.Service}].conditional_tags`, problems }
+  const tags = listOf(setting).map((block) =>
+    conditionalTag(text(block.tag), fromSettings(PROBE_SETTINGS, block, report)),
+  )
+  const overlaps = declaredTags(service.Tags, tags)?.length !== service.Tags?.length
+  const error = overlaps ? 'a tag cannot be in both tags and conditional_tags' : conditionalTagsError(service, tags)
+  if (error !== undefined) problems.push(`service ${quoteGo(service.Service)}: ${error}`)
+  return tags
 }
 
 function buildSidecar(block: Settings | undefined, problems: string[]): ServiceDefinition | undefined {

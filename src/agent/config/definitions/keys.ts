@@ -3,6 +3,7 @@
  * CheckDefinition).
  */
 import { checkSettings } from '../../../model/catalog/check-settings.ts'
+import { PROBE_SETTINGS } from '../../../model/catalog/conditional-tags.ts'
 import { CONNECT_SETTINGS, SERVICE_SETTINGS } from '../../../model/catalog/service.ts'
 import { omit } from '../../../model/field-tables.ts'
 import {
@@ -54,6 +55,7 @@ export const SERVICE = replaced(
     token: 'string',
     check: CHECK,
     checks: { kind: 'list', of: CHECK },
+    conditional_tags: { kind: 'list', of: shapeOf(PROBE_SETTINGS, { tag: 'string' }) },
     proxy: PROXY,
     connect: SERVICE_CONNECT,
   }),

@@ -7,6 +7,12 @@
 import { formatGoDuration } from '../../../base/go/duration.ts'
 import { NO_SERVICE, type NodeService, type ServiceConnect } from '../../../model/catalog/catalog.ts'
 import { type CheckSettings, checkSettings } from '../../../model/catalog/check-settings.ts'
+import {
+  type ConditionalTag,
+  conditionalTag,
+  conditionalTagsError,
+  PROBE_SETTINGS,
+} from '../../../model/catalog/conditional-tags.ts'
 import { type HealthCheck, NO_CHECK } from '../../../model/catalog/health.ts'
 import {
   checkRunError,
@@ -122,6 +128,19 @@ const serviceCheck: Decode<CheckDefinition> = (value, at) => {
   return decoded === undefined ? undefined : checkDefinition(decoded, decoded.CheckID ?? '', embeddedRun)
 }
 
+const probeRun = decodingOf(PROBE_SETTINGS, {
+  snakeCase: SNAKE_CASE.filter((name) => name !== 'DeregisterCriticalServiceAfter'),
+})
+const tagFields = struct<Values<typeof PROBE_SETTINGS> & { Tag: string; Args: string[] | null }>(
+  { Tag: text, ...probeRun.decoders, Args: texts },
+  { type: 'structs.ConditionalTag' },
+)
+const conditionalTagList = list<ConditionalTag>((value, at) => {
+  const decoded = tagFields(value, at) ?? {}
+  const ScriptArgs = [decoded.ScriptArgs, decoded.Args].find((args) => args?.length) ?? null
+  return conditionalTag(decoded.Tag ?? '', { ...probeRun.build(decoded), ScriptArgs })
+}, '[]structs.ConditionalTag')
+
 const SETTINGS = omit(SERVICE_SETTINGS, 'Service', 'Connect')
 const settings = decodingOf(SETTINGS, { snakeCase: ['EnableTagOverride', 'SocketPath'], overrides: { Proxy: proxy } })
 
@@ -129,6 +148,8 @@ interface ServiceFields extends Values<typeof SETTINGS> {
   Name: string
   Check: CheckDefinition
   Checks: CheckDefinition[] | null
+  ConditionalTags: ConditionalTag[] | null
+  conditional_tags: ConditionalTag[] | null
   Token: string
   Connect: { Native?: boolean; SidecarService?: ServiceDefinition; sidecar_service?: ServiceDefinition }
   tagged_addresses: NodeService['TaggedAddresses']
@@ -140,6 +161,8 @@ const serviceFields = struct<ServiceFields>(
     ...settings.decoders,
     Check: serviceCheck,
     Checks: list(serviceCheck, 'structs.CheckTypes'),
+    ConditionalTags: conditionalTagList,
+    conditional_tags: conditionalTagList,
     Token: text,
     Connect: (value, at) => connectBlock(value, at),
     tagged_addresses: settings.decoders.TaggedAddresses,
@@ -150,6 +173,8 @@ const serviceFields = struct<ServiceFields>(
 export interface ServiceDefinition {
   service: NodeService
   checks: CheckDefinition[]
+  /** Undefined if the definition omits them, which differs from an empty list. */
+  conditionalTags: ConditionalTag[] | undefined
   /** The service's own token; "" to use the caller's. */
   token: string
   /** The embedded sidecar definition. */
@@ -199,7 +224,8 @@ export const serviceDefinitionBody: Decode<ServiceDefinition> = (value, at) => {
     ...(decoded.Check === undefined || decoded.Check.empty ? [] : [decoded.Check]),
     ...(decoded.Checks ?? []),
   ]
-  return { service, checks, token: decoded.Token ?? '', sidecar }
+  const conditionalTags = decoded.ConditionalTags ?? decoded.conditional_tags ?? undefined
+  return { service, checks, conditionalTags, token: decoded.Token ?? '', sidecar }
 }
 
 /** The parts of a sidecar definition that service validation needs. */
@@ -246,7 +272,9 @@ export function serviceRegistrations(
     if (idError !== undefined) throw new HttpError(400, idError)
     const addressError = taggedAddressError(one.service)
     if (addressError !== undefined) throw new HttpError(500, addressError)
-    for (const check of one.checks) rejectScriptCheck(check, options.scriptsAllowed)
+    const tagError = prefixed('Invalid ConditionalTags: ', conditionalTagsError(one.service, one.conditionalTags))
+    if (tagError !== undefined) throw new HttpError(400, tagError)
+    for (const each of [...one.checks, ...(one.conditionalTags ?? [])]) rejectScriptCheck(each, options.scriptsAllowed)
   }
   const { replaceExistingChecks } = options
   return [
@@ -261,12 +289,16 @@ export function serviceIdError({ ID, Service }: NodeService): string | undefined
 }
 
 /** The registration of the service alone, without its sidecar definition. */
-export function ownRegistration({ service, checks }: ServiceDefinition, token: string): ServiceRegistration {
+export function ownRegistration(
+  { service, checks, conditionalTags }: ServiceDefinition,
+  token: string,
+): ServiceRegistration {
   return {
     service: { ...service, Connect: { ...service.Connect, SidecarService: null } },
     checks: checks.map((check) => checkRegistration({ ...check, serviceId: service.ID }, token)),
     token,
     replaceExistingChecks: false,
+    ...(conditionalTags && { conditionalTags }),
   }
 }
 
@@ -285,7 +317,8 @@ export function sidecarRegistration(
   const expanded = expandSidecar(service, own, services, ports)
   if (typeof expanded === 'string') return expanded
   const checks = expanded.checks.map((check) => ({ ...check, token: own.token }))
-  return { service: expanded.service, checks, token: own.token, replaceExistingChecks: false }
+  const inheritsTags = !sidecar.service.Tags?.length && !sidecar.conditionalTags?.length
+  return { ...own, service: expanded.service, checks, ...(inheritsTags && { tagsFrom: service.ID }) }
 }
 
 /** Validates a standalone check. Throws like `serviceRegistrations`. */
@@ -341,7 +374,7 @@ function checksError(checks: CheckDefinition[], prefix: string): string | undefi
 }
 
 /** Registering over HTTP must not allow running programs, unless that is enabled. */
-function rejectScriptCheck({ run }: CheckDefinition, allowed: boolean): void {
+function rejectScriptCheck({ run }: { run: CheckSettings }, allowed: boolean): void {
   if (allowed || (run.ScriptArgs?.length ?? 0) === 0) return
   throw new HttpError(
     500,

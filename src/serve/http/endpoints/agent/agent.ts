@@ -211,10 +211,11 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
       const can = each === sidecar ? sidecarOwner : caller
       authorizeServiceRegistration(can, backend.self, each)
       if (!context.acl.envoyOverridesUnrestricted) authorizeLocalOverrides(can, backend.self, each.service)
-      const { service, checks } = each
+      const { service, checks, conditionalTags = [] } = each
+      const tags = [...(service.Tags ?? []), ...conditionalTags.map(({ tag }) => tag)]
       const id = service.ID || service.Service
       const checkIds = checks.map(({ check }, at) => serviceCheckId(id, check.CheckID, at, checks.length))
-      limitChecks(service.Tags, replaceExistingChecks ? checkIds : [...checkIds, ...checkIdsOf(backend.self, id)])
+      limitChecks(tags, replaceExistingChecks ? checkIds : [...checkIds, ...checkIdsOf(backend.self, id)])
     }
   }
   authorize()

@@ -27,6 +27,7 @@ import {
   serviceRegister,
   version,
 } from './agent.ts'
+import { conditionalTags } from './conditional-tags.ts'
 import { fireEvent, listEvents } from './event.ts'
 import { serviceHealthById, serviceHealthByName } from './health.ts'
 import { nodeMaintenance, reload, serviceMaintenance } from './maintenance.ts'
@@ -166,6 +167,12 @@ export const AGENT_ENDPOINTS: readonly Endpoint[] = [
     permission: filteredBy('node:read', 'service:read'),
     parameters: ['filter'],
     response: 'AgentChecks',
+    headers: ['Filtered'],
+  }),
+  get('/v1/agent/conditional-tags', conditionalTags, {
+    summary: 'List the conditional tags of local services, with the output of their probes',
+    permission: filteredBy('service:read'),
+    response: 'ConditionalTagState[]',
     headers: ['Filtered'],
   }),
   get('/v1/agent/members', members, {

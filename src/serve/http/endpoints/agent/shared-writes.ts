@@ -38,6 +38,9 @@ const NO_THRESHOLDS =
   'SuccessBeforePassing, FailuresBeforeWarning and FailuresBeforeCritical cannot be set on a server with ' +
   'proconsul.agentless.agent_api: set passing_threshold and critical_threshold in proconsul.external_checks'
 
+const NO_CONDITIONAL_TAGS =
+  'ConditionalTags cannot be set on a server with proconsul.agentless.agent_api: register with a client agent'
+
 export async function registerSharedService(
   exchange: Exchange,
   definition: ServiceDefinition,
@@ -48,7 +51,7 @@ export async function registerSharedService(
   // Scripts are refused below, for a reason that enabling them would not remove.
   const options = { replaceExistingChecks, scriptsAllowed: true, services: [], sidecarPorts }
   const { service: Service, checks } = serviceRegistrations(definition, '', options)[0]!
-  refuse(sharedServiceError(definition.service))
+  refuse(definition.conditionalTags?.length ? NO_CONDITIONAL_TAGS : sharedServiceError(definition.service))
   const Checks = checks.map((each, at) =>
     catalogCheck(each, serviceCheckId(Service.ID, each.check.CheckID, at, checks.length)),
   )

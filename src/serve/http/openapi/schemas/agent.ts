@@ -1,5 +1,6 @@
 /** Schemas of the agent API: configuration, members, services, checks, host information and metrics. */
 import { checkSettings } from '../../../../model/catalog/check-settings.ts'
+import { PROBE_SETTINGS } from '../../../../model/catalog/conditional-tags.ts'
 import { DNS_EXPLAINED_TYPES, DNS_PROBLEMS, DNS_REASONS } from '../../../../model/catalog/dns-explanation.ts'
 import { apiHealthCheck } from '../../../../model/catalog/health.ts'
 import { apiService, SERVICE_SETTINGS, weights } from '../../../../model/catalog/service.ts'
@@ -61,6 +62,7 @@ const service = {
   Token: string,
   Check: ref('CheckOfService'),
   Checks: listOrNull(ref('CheckOfService')),
+  ConditionalTags: listOrNull(ref('ConditionalTag')),
 }
 
 function propertiesOf(schema: Schema): Record<string, Schema> {
@@ -370,6 +372,22 @@ export const AGENT_SCHEMAS = {
 
   CheckDefinition: body({ ID: string, Token: string, ...check }, ['Name']),
   CheckOfService: body({ CheckID: string, ...check }),
+  ConditionalTag: body(
+    {
+      Tag: string,
+      Args: listOrNull(string),
+      ...propertiesOf(bodyOf(plainStruct('Probe', PROBE_SETTINGS), { Header: mapOrNull(list(string)) })),
+    },
+    ['Tag'],
+  ),
+  ConditionalTagState: object({
+    ServiceID: string,
+    ServiceName: string,
+    Tag: string,
+    Present: boolean,
+    Type: string,
+    Output: string,
+  }),
   CheckUpdate: body({ Status: choice('passing', 'warning', 'critical'), Output: string }, ['Status']),
   ServiceDefinition: body(
     {
