@@ -70,7 +70,7 @@ export function* encodeSegment(
     if (event.ServiceName !== '') lines += tagged('service', event.ServiceName)
     for (const name of event.Services) lines += tagged('service', name)
     lines += `\t${JSON.stringify(valuesOf(event))}\n`
-    if (slice.full(LINE_UNITS + event.Services.length + event.Instances.length)) yield
+    if (slice.full(LINE_UNITS + event.Services.length + event.Instances.length + event.Tags.length)) yield
   }
   const names = bloomFilter(tags)
   const headerLine = JSON.stringify({ ...header, names: Buffer.from(names).toString('base64') })

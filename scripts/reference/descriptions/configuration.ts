@@ -44,6 +44,7 @@ export const BLOCK_KEYS: Readonly<Record<string, Descriptions>> = {
     format: '`json`, which is the default, `slack`, `dingtalk` or `feishu`.',
     filter: 'Filter expression that events must match; by default all do.',
     stable_for: 'How long a change must last to be reported, up to `10m`; `30s` by default.',
+    tag_changes: 'Also sends the changes of tags; `false` by default.',
     secret: 'Key with which messages are signed.',
     secret_file: 'File that contains the key, instead of `secret`.',
     ca: "CA certificates in PEM to trust instead of the system's.",

@@ -21,9 +21,10 @@ type Query = ReadOptions & HistoryFilters
 
 const history = command({
   usage: 'consul history [options]',
-  about: `Shows what has happened to services and nodes, oldest first: registrations, removals with their causes, health changes, maintenance, drains and elections. It includes what no longer exists, and marks where events are missing. It shows what the token may read.
+  about: `Shows what has happened to services and nodes, oldest first: registrations, removals with their causes, changes of health and tags, maintenance, drains and elections. It includes what no longer exists, and marks where events are missing. It shows what the token may read.
 
     $ consul history -service=web -since=12h
+    $ consul history -service=db -filter='"primary" in Tags'
     $ consul history -node=app-1 -follow
     $ consul history -filter='Type == "instance-deregistered"' -format=json`,
   flags: [

@@ -13,9 +13,11 @@ import {
   hasSubject,
   isDrain,
   isRemoval,
+  isTagChange,
   subjectKey,
   targetKey,
 } from './subjects.ts'
+import { TagChanges } from './tag-changes.ts'
 import { FLAP_WINDOW_MS } from './timeline.ts'
 
 /** Beyond this number, the oldest changes are reported without waiting. */
@@ -51,6 +53,7 @@ export class Debouncer {
   readonly failing = new Map<string, StoredEvent>()
   readonly #stableMs: Millis
   readonly #outages = new Outages()
+  readonly #tags: TagChanges
   /** Both are in the order of their latest changes. */
   readonly #unsettled = new Map<string, Unsettled>()
   readonly #flapping = new Map<string, { at: Instant; repeats: number; isNoticed: boolean }>()
@@ -59,6 +62,7 @@ export class Debouncer {
 
   constructor(stableMs: Millis) {
     this.#stableMs = stableMs
+    this.#tags = new TagChanges(stableMs, (event) => this.#noticeAsIs(event))
   }
 
   /** Events must be added in order. */
@@ -68,7 +72,9 @@ export class Debouncer {
       this.settle(at)
       this.#commit = { index: event.Index, at, removed: new Set() }
     } else this.#commit.at = at
-    if (!hasSubject(event)) return void this.#ready.push({ event, from: event.Index, isChange: true, isSettled: true })
+    this.#tags.read(event, at)
+    if (isTagChange(event)) return this.#tags.add(event, at)
+    if (!hasSubject(event)) return this.#noticeAsIs(event)
     const key = subjectKey(event)
     if (event.CheckID !== '' && conditionAfter(event) !== 'ok') this.failing.set(key, event)
     else this.failing.delete(key)
@@ -84,6 +90,7 @@ export class Debouncer {
   /** Call when all events up to this time have been added. */
   settle(time: Instant): void {
     this.#outages.endCommit(this.#commit.index, this.#commit.at)
+    this.#tags.settle(time)
     const stableSince = time - this.#stableMs
     for (const [key, subject] of this.#unsettled) {
       if (subject.latestAt > stableSince && this.#unsettled.size < UNSETTLED_MAX) break
@@ -108,12 +115,12 @@ export class Debouncer {
   /** When `settle` has something to do next; infinite if it has nothing. */
   dueAt(): Instant {
     const changedAt = this.#unsettled.values().next().value?.latestAt ?? NEVER
-    return Math.min(changedAt, this.#outages.oldest?.since ?? NEVER) + this.#stableMs
+    return Math.min(Math.min(changedAt, this.#outages.oldest?.since ?? NEVER) + this.#stableMs, this.#tags.dueAt())
   }
 
   /** The lowest index that is not settled; infinite if all are. */
   oldestIndex(): Index {
-    let oldest = this.#outages.oldest?.index ?? NEVER
+    let oldest = Math.min(this.#outages.oldest?.index ?? NEVER, this.#tags.oldestIndex())
     for (const { from } of this.#unsettled.values()) oldest = Math.min(oldest, from)
     return oldest
   }
@@ -165,6 +172,10 @@ export class Debouncer {
     const key = targetKey(latest)
     const target = this.#unsettled.get(key)
     return removed.has(key) || (target !== undefined && isRemoval(target.latest))
+  }
+
+  #noticeAsIs(event: StoredEvent): void {
+    this.#ready.push({ event, from: event.Index, isChange: true, isSettled: true })
   }
 
   #notice(subject: Unsettled, cause: StoredEvent, fields: Partial<Notice>): void {

@@ -47,6 +47,7 @@ function withTexts(event: StoredEvent, change: (text: string) => string): Stored
   const changed = { ...event }
   for (const field of ['Output', 'CheckName', 'Reason', 'Author', 'TokenDescription'] as const)
     changed[field] = change(event[field])
+  changed.Tags = event.Tags.slice(0, BRIEF_SERVICES_MAX).map(change).filter(Boolean)
   return changed
 }
 

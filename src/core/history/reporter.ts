@@ -7,7 +7,7 @@ import type { EventContext } from '../store/catalog/history-events.ts'
 import { type CatalogState, Comparison, type Inventory } from './comparison.ts'
 import { Debouncer, type Notice } from './debounce.ts'
 import { Outbox } from './outbox.ts'
-import { conditionAfter, isRegistration, isRemoval, subjectKey } from './subjects.ts'
+import { conditionAfter, isRegistration, isRemoval, isTagChange, subjectKey } from './subjects.ts'
 
 const UNITS_PER_EVENT = 16
 
@@ -17,14 +17,20 @@ export class Reporter {
   hasLedger: boolean
   readonly #debouncer: Debouncer
   readonly #outputOf: (event: StoredEvent) => string
+  readonly #wantsTags: boolean
   #inventory: Inventory = new Map()
   /** Undefined after the first comparison. */
   #removed: Set<string> | undefined = new Set()
   #hasGap = false
 
   /** @param outputOf the present output of an event's check, if that still has the event's status */
-  constructor({ filter, stableMs }: Destination, hasLedger: boolean, outputOf: (event: StoredEvent) => string) {
+  constructor(
+    { filter, stableMs, tagChanges }: Destination,
+    hasLedger: boolean,
+    outputOf: (event: StoredEvent) => string,
+  ) {
     this.#outputOf = outputOf
+    this.#wantsTags = tagChanges
     this.outbox = new Outbox(filter)
     this.#debouncer = new Debouncer(stableMs)
     this.hasLedger = hasLedger
@@ -39,7 +45,7 @@ export class Reporter {
     const slice = new SliceCounter()
     for (const event of events) {
       if (slice.full(UNITS_PER_EVENT + event.Services.length + event.Instances.length)) yield
-      if (event.PeerName !== '') continue
+      if (event.PeerName !== '' || (isTagChange(event) && !this.#wantsTags)) continue
       this.#track(event)
       this.#debouncer.add(event, now - Math.max(0, date - event.Time))
     }
@@ -89,6 +95,7 @@ export class Reporter {
     const notices = this.#debouncer.take()
     const slice = new SliceCounter()
     for (const notice of notices) {
+      if (!this.#wantsTags && notice.event.Tags.length > 0) notice.event = { ...notice.event, Tags: [] }
       const { event } = notice
       if (event.Type !== 'health' || event.Output !== '' || conditionAfter(event) === 'ok') continue
       notice.event = { ...event, Output: this.#outputOf(event) }

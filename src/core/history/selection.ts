@@ -12,7 +12,10 @@ const TEXT_FIELDS =
   'Type Node ServiceName Service ServiceID Address CheckID CheckName Status Previous Output Cause AccessorID CallerAddress Author Reason'
 
 /** What a filter expression can test. `Service` is short for `ServiceName`. */
-export const EVENT_FIELDS: Fields = Object.fromEntries(TEXT_FIELDS.split(' ').map((name) => [name, text]))
+export const EVENT_FIELDS: Fields = {
+  ...Object.fromEntries(TEXT_FIELDS.split(' ').map((name) => [name, text])),
+  Tags: { kind: 'list', of: text },
+}
 
 /** An event matches a filter if one of these does: that of a whole node also counts for its services and instances. */
 export function filterRows(event: StoredEvent): object[] {

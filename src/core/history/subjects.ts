@@ -11,8 +11,9 @@ export type Condition = 'ok' | 'warning' | 'critical' | 'absent'
 export const isRegistration = ({ Type }: StoredEvent) => Type === 'instance-registered' || Type === 'node-registered'
 export const isRemoval = ({ Type }: StoredEvent) => Type === 'instance-deregistered' || Type === 'node-deregistered'
 export const isDrain = ({ Type }: Pick<StoredEvent, 'Type'>) => Type === 'drain-started' || Type === 'drain-ended'
+export const isTagChange = ({ Type }: StoredEvent) => Type === 'tag-added' || Type === 'tag-removed'
 
-/** Elections, gaps and the drains of absent instances have none. */
+/** Elections, gaps, changes of tags and the drains of absent instances have none. */
 export const hasSubject = (event: StoredEvent) => event.CheckID !== '' || isRegistration(event) || isRemoval(event)
 
 export function subjectKey({ Node, ServiceName, ServiceID, CheckID }: SubjectName): string {
@@ -21,6 +22,9 @@ export function subjectKey({ Node, ServiceName, ServiceID, CheckID }: SubjectNam
 
 /** The key of the instance or node to which the subject belongs. */
 export const targetKey = (name: SubjectName) => subjectKey({ ...name, CheckID: '' })
+
+/** The key of the instance's tag that an event is about. */
+export const tagKey = (event: StoredEvent) => JSON.stringify([event.PeerName, subjectKey(event), event.Tags])
 
 function conditionOfStatus(status: string): Condition {
   return status === 'critical' || status === 'warning' ? status : 'ok'

@@ -6,6 +6,7 @@
 import type { Index, Millis, WallMs } from '../../base/text/units.ts'
 import { endOf, type GapCause, NO_EVENT, type StoredEvent } from '../../model/catalog/history.ts'
 import { keyOfCheck } from '../store/catalog/status-changes.ts'
+import { isTagChange, tagKey } from './subjects.ts'
 
 /** A query reads a whole segment for each match, so they are small. */
 export const SEGMENT_BYTES = 96 << 10
@@ -55,7 +56,7 @@ export class Timeline {
   /** Oldest first. The last one is open, and takes the new events. */
   readonly segments: Segment[]
   #nextNumber: number
-  /** The checks that have changed lately. */
+  /** The checks and tags that have changed lately. */
   readonly #flapping = new Map<string, Flapping>()
   /** The size of the open segment without the changes of flapping checks, which do not fill it. */
   #filled = 0
@@ -82,7 +83,7 @@ export class Timeline {
     for (const event of events) {
       open.firstTime = Math.min(open.firstTime, event.Time)
       open.lastTime = Math.max(open.lastTime, event.Time)
-      const kept = event.CheckID === '' ? event : this.#fold(event)
+      const kept = event.CheckID === '' && !isTagChange(event) ? event : this.#fold(event)
       const bytes = approximateBytes(kept)
       open.events!.add(kept)
       open.bytes += bytes
@@ -148,10 +149,10 @@ export class Timeline {
     for (const [key, { latest }] of this.#flapping) if (time - latest.Time > FLAP_WINDOW_MS) this.#flapping.delete(key)
   }
 
-  /** The change of a flapping check replaces its previous one in the open segment, and counts it. */
+  /** The change of a flapping check or tag replaces its previous one in the open segment, and counts it. */
   #fold(event: StoredEvent): StoredEvent {
-    const key = keyOfCheck(event)
-    if (event.Type !== 'health' || event.Previous === '') {
+    const key = isTagChange(event) ? tagKey(event) : keyOfCheck(event)
+    if (!isTagChange(event) && (event.Type !== 'health' || event.Previous === '')) {
       this.#flapping.delete(key)
       return event
     }
@@ -181,5 +182,6 @@ function approximateBytes(event: StoredEvent): number {
   const names = Node.length + ServiceName.length + ServiceID.length + CheckID.length + CheckName.length
   const services = Services.reduce((sum, name) => sum + name.length + 10, 0)
   const instances = event.Instances.reduce((sum, [name, id]) => sum + name.length + id.length + 8, 0)
-  return 64 + names + Address.length + AccessorID.length + Output.length + Reason.length + services + instances
+  const tags = event.Tags.reduce((sum, tag) => sum + tag.length + 3, 0)
+  return 64 + tags + names + Address.length + AccessorID.length + Output.length + Reason.length + services + instances
 }

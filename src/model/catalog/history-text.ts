@@ -3,6 +3,7 @@ import type { EventType, HistoryEvent } from './history.ts'
 
 const SERF_CHECK_ID = 'serfHealth'
 const SERVICES_NAMED_MAX = 5
+const TAGS_NAMED_MAX = 16
 
 const CAUSES: Record<HistoryEvent['Cause'], string> = {
   '': '',
@@ -36,6 +37,8 @@ const ACTIONS: Record<EventType, string> = {
   'drain-ended': 'drain ended',
   leader: 'became leader',
   gap: 'gap',
+  'tag-added': 'tag added',
+  'tag-removed': 'tag removed',
 }
 
 /** Such as "web-1 (web) on app-1". */
@@ -54,15 +57,17 @@ export function actionOf({ Type, CheckID, Status }: Pick<HistoryEvent, 'Type' | 
 }
 
 export function detailsOf(event: HistoryEvent): string {
-  const { Type, CheckID, CheckName, Output, Cause, Author, Reason, Repeats, Since, Address } = event
+  const { Type, CheckID, CheckName, Output, Cause, Author, Reason, Repeats, Since, Address, Tags = [] } = event
   const isAboutCheck = Type === 'health' || Type === 'check-removed'
   const parts = [
+    Type.startsWith('tag-') && someOf(Tags, TAGS_NAMED_MAX),
     Type === 'gap' && Reason === '' && `events ${Since === null ? 'before this' : `since ${Since}`} are missing`,
     Repeats > 0 && `flapping, ${Repeats + 1} changes since ${Since}`,
     Type.endsWith('-registered') && Address,
+    Type.startsWith('instance-') && Tags.length > 0 && `tags ${someOf(Tags, TAGS_NAMED_MAX)}`,
     Reason && (Author ? `${Author}: ${Reason}` : Reason),
     [CAUSES[Cause] ?? Cause, requesterOf(event)].filter(Boolean).join(' '),
-    servicesOf(event),
+    event.Services.length > 0 && `affects ${someOf(event.Services, SERVICES_NAMED_MAX)}`,
     isAboutCheck && `check ${CheckName || CheckID}${Output.trim() && `: ${Output.trim()}`}`,
   ]
   return parts.filter(Boolean).join('; ')
@@ -80,8 +85,6 @@ function requesterOf({ Cause, AccessorID, TokenDescription, CallerAddress, Repor
   return parts.filter(Boolean).join(' ')
 }
 
-function servicesOf({ Services }: HistoryEvent): string {
-  const others = Services.length - SERVICES_NAMED_MAX
-  const named = Services.slice(0, SERVICES_NAMED_MAX).join(', ')
-  return named && `affects ${named}${others > 0 ? ` and ${others} more` : ''}`
+function someOf(names: readonly string[], max: number): string {
+  return `${names.slice(0, max).join(', ')}${names.length > max ? ` and ${names.length - max} more` : ''}`
 }

@@ -17,6 +17,8 @@ export const EVENT_TYPES = [
   'drain-ended',
   'leader',
   'gap',
+  'tag-added',
+  'tag-removed',
 ] as const
 
 export type EventType = (typeof EVENT_TYPES)[number]
@@ -74,6 +76,7 @@ export interface StoredEvent extends EventPosition, EventFields {
   Since: WallMs
   /** For a check or drain of a whole node: the instances that it affects. Only filters use them. */
   Instances: readonly (readonly [service: string, id: string])[]
+  Tags: readonly string[]
 }
 
 /** An event in the HTTP API and in notifications, with RFC 3339 times. */
@@ -81,6 +84,8 @@ export interface HistoryEvent extends EventFields {
   ID: string
   Time: string
   Since: string | null
+  /** The tags that were added or removed, or those of an instance that was registered or deregistered. */
+  Tags?: readonly string[]
 }
 
 /** Files store the fields in this order, so a new field goes at the end. */
@@ -112,6 +117,7 @@ export const NO_EVENT: StoredEvent = {
   Approximate: false,
   PeerName: '',
   Instances: [],
+  Tags: [],
 }
 
 /** Behind all events of an index. A gap has this position, at the last index that it covers. */
@@ -134,9 +140,15 @@ export function parseEventId(id: string): EventPosition | undefined {
 }
 
 export function publicEvent(event: StoredEvent): HistoryEvent {
-  const { Index: _index, Position: _position, Instances: _instances, Time, Since, ...fields } = event
+  const { Index: _index, Position: _position, Instances: _instances, Time, Since, Tags, ...fields } = event
   const since = Since === 0 ? null : new Date(Since).toISOString()
-  return { ID: eventId(event), Time: new Date(Time).toISOString(), ...fields, Since: since }
+  return {
+    ID: eventId(event),
+    Time: new Date(Time).toISOString(),
+    ...fields,
+    Since: since,
+    ...(Tags.length > 0 && { Tags }),
+  }
 }
 
 export const PAGE_EVENTS = 100

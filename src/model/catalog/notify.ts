@@ -15,6 +15,8 @@ export interface Destination {
   filter: string
   /** How long a change must last to be reported. */
   stableMs: Millis
+  /** Whether it gets the changes of tags, and the tags in other events. */
+  tagChanges: boolean
   /** Signs the messages, unless it is "". */
   secret: string
   /** CA certificates (PEM) to trust instead of the system's, unless it is "". */

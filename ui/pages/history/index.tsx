@@ -98,11 +98,14 @@ function Row({ datacenter, event }: { datacenter: string; event: HistoryEvent })
   const { Type, Time, Node, ServiceName, ServiceID, PeerName: peer, Cause, Author, Reason, Services, Since } = event
   const { CheckID, CheckName, Output, AccessorID, TokenDescription, CallerAddress, Repeats } = event
   const isRequested = Cause === '' || Cause === 'request' || Cause === 'unknown'
+  const tags = event.Tags?.join(', ')
   const details = [
+    Type.startsWith('tag-') && tags,
     Repeats > 0 && texts.flapping(Repeats + 1),
     Cause && (texts.causes[Cause] ?? Cause),
     Since && texts.since(timeText(Since)),
     Type.endsWith('-registered') && event.Address,
+    Type.startsWith('instance-') && tags && texts.tags(tags),
     Reason && (Author ? `${Author}: ${Reason}` : Reason),
     isRequested && AccessorID && texts.token(TokenDescription ? `${TokenDescription} (${AccessorID})` : AccessorID),
     CallerAddress && texts.from(CallerAddress),

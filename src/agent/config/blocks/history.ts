@@ -79,6 +79,7 @@ function buildDestination(name: string, block: Settings, { disk, problems }: Inp
     format: format ?? 'json',
     filter: text('filter'),
     stableMs,
+    tagChanges: block.tag_changes === true,
     secret,
     ca: textOrFile('ca') ?? '',
   }

@@ -2,7 +2,10 @@
 import { struct } from '../input/shapes.ts'
 import { boolean, integer, ofType, string } from './key.ts'
 
-const DESTINATION = struct({ string: 'url url_file format filter stable_for secret secret_file ca ca_file' })
+const DESTINATION = struct({
+  string: 'url url_file format filter stable_for secret secret_file ca ca_file',
+  bool: 'tag_changes',
+})
 const RELOAD = { reload: 'historyRetention' } as const
 
 export const HISTORY_KEYS = [

@@ -12,7 +12,16 @@ import { Notifier } from './notifier.ts'
 import { recordCommits } from './recorder.ts'
 
 export const URL = 'https://user:hunter22@chat.test/hook/T0PSECRET?access_token=abcdef123'
-const OPS: Destination = { name: 'ops', url: URL, format: 'json', filter: '', stableMs: 30_000, secret: '', ca: '' }
+const OPS: Destination = {
+  name: 'ops',
+  url: URL,
+  format: 'json',
+  filter: '',
+  stableMs: 30_000,
+  tagChanges: false,
+  secret: '',
+  ca: '',
+}
 
 /** Status 0 is a failed connection. */
 export type Reply = { status: number; body?: string; retryAfter?: string }
@@ -75,11 +84,15 @@ export class NotifierRig {
   }
 
   /** Registers an instance, or the node if `service` is "". @param checks statuses by the checks' IDs */
-  set(service: string, checks: Record<string, string> = {}, { Node = 'n1', Output = '' } = {}): void {
+  set(
+    service: string,
+    checks: Record<string, string> = {},
+    { Node = 'n1', Output = '', Tags = [] as string[] } = {},
+  ): void {
     const Checks = Object.entries(checks).map(([CheckID, Status]) =>
       aCheck({ CheckID, Name: CheckID, ServiceID: service, Status, Output }),
     )
-    const Service = service === '' ? null : aService({ ID: service, Service: service })
+    const Service = service === '' ? null : aService({ ID: service, Service: service, Tags })
     this.cluster.call('Catalog.Register', { Node, Address: '10.0.0.1', Service, Checks })
   }
 
@@ -107,7 +120,8 @@ export class NotifierRig {
 
   /** The events that were accepted since the last call, in the format `json`. */
   told(): string[] {
-    const lineOf = ({ ServiceID, Node, Status, Type }: HistoryEvent) => `${ServiceID || Node} ${Status || Type}`.trim()
+    const lineOf = ({ ServiceID, Node, Status, Type, Tags = [] }: HistoryEvent) =>
+      `${ServiceID || Node} ${Status || Type} ${Tags}`.trim()
     return this.requests
       .splice(0)
       .flatMap(({ body, reply }) => (reply === ACCEPTED ? JSON.parse(body).Events.map(lineOf) : []))

@@ -113,7 +113,7 @@ class Page {
       if (selected === undefined) continue
       if (this.events.length === limit || this.#names > PAGE_NAMES_MAX) return true
       this.events.push(selected)
-      this.#names += selected.Services.length
+      this.#names += selected.Services.length + selected.Tags.length
     }
     return false
   }

@@ -2,6 +2,7 @@
  * Derives the events of the history from a commit (docs/internals/history.md). Their number and order depend only on
  * the commit, so an event has the same ID on every server and after every replay of the log.
  */
+import { deepEqual } from '../../../base/data/deep-equal.ts'
 import { withoutSecretIds } from '../../../base/logging/secrets.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import type { WallMs } from '../../../base/text/units.ts'
@@ -24,6 +25,13 @@ const OUTPUT_CHARS_MAX = 512
 const DESCRIPTION_CHARS_MAX = 128
 const SERVICES_MAX = 5000
 const INSTANCES_MAX = 1000
+const TAG_CHARS_MAX = 128
+/** If an instance gains or loses more tags at once, they share one event. */
+const TAG_EVENTS_MAX = 8
+const CHANGED_TAGS_MAX = 256
+/** A registration or removal lists only the tags that can name a role, not the settings that some tools put there. */
+const ROLE_TAG = /^[\w.-]{1,63}$/
+const ROLE_TAGS_MAX = 16
 
 const KINDS: Partial<Record<TableName, 'node' | 'service' | 'check' | 'metadata'>> = {
   nodes: 'node',
@@ -76,6 +84,15 @@ function setAffected(event: StoredEvent, rows: Iterable<ServiceRow>): void {
   if (instances.length > 0) event.Instances = instances
 }
 
+function roleTags({ Service }: ServiceRow): string[] {
+  return Service.Tags?.filter((tag) => ROLE_TAG.test(tag)).slice(0, ROLE_TAGS_MAX) ?? []
+}
+
+function tagsOnlyOf(row: ServiceRow, other: ServiceRow): string[] {
+  const others = new Set(other.Service.Tags)
+  return [...new Set(row.Service.Tags)].filter((tag) => !others.has(tag))
+}
+
 /** What a commit deletes, which is needed to explain each of its removals. */
 class Removed {
   readonly nodes = new Map<string, { name: string; services: Set<string> }>()
@@ -121,6 +138,9 @@ class Derivation {
       else if (kind === 'service') this.#service(before as ServiceRow, after as ServiceRow)
       else if (kind === 'check') this.#check(before as HealthCheck, after as HealthCheck)
     }
+    // These come last, so that the others have the same IDs on a server of 0.5.0, which lacks them.
+    for (const { table, before, after } of changes)
+      if (KINDS[table] === 'service' && before && after) this.#retag(before as ServiceRow, after as ServiceRow)
     return this.#events
   }
 
@@ -136,12 +156,26 @@ class Derivation {
 
   #service(before: ServiceRow | undefined, after: ServiceRow | undefined): void {
     if (before?.Service.Service === after?.Service.Service) return
-    if (before !== undefined) this.#explain(this.#instance('instance-deregistered', before), after && 'replaced')
+    if (before !== undefined)
+      this.#explain(this.#instance('instance-deregistered', before, roleTags(before)), after && 'replaced')
     if (after === undefined) return
-    this.#instance('instance-registered', after).AccessorID = this.#commit.command?.stamp?.accessor ?? ''
+    this.#instance('instance-registered', after, roleTags(after)).AccessorID =
+      this.#commit.command?.stamp?.accessor ?? ''
   }
 
-  #instance(type: EventType, { Node, Service }: ServiceRow): StoredEvent {
+  #retag(before: ServiceRow, after: ServiceRow): void {
+    if (before.Service.Service !== after.Service.Service || deepEqual(before.Service.Tags, after.Service.Tags)) return
+    this.#tagEvents('tag-removed', after, tagsOnlyOf(before, after))
+    this.#tagEvents('tag-added', after, tagsOnlyOf(after, before))
+  }
+
+  #tagEvents(type: EventType, row: ServiceRow, tags: string[]): void {
+    const groups = tags.length > TAG_EVENTS_MAX ? [tags.slice(0, CHANGED_TAGS_MAX)] : tags.map((tag) => [tag])
+    for (const group of groups)
+      this.#instance(type, row, group).AccessorID = this.#commit.command?.stamp?.accessor ?? ''
+  }
+
+  #instance(type: EventType, { Node, Service }: ServiceRow, tags: readonly string[]): StoredEvent {
     const peer = Service.PeerName ?? ''
     const node = this.#storedNode(Node, peer)
     const event = this.#add(type, node?.Node ?? this.#formerName(Node), peer)
@@ -149,6 +183,7 @@ class Derivation {
     event.ServiceName = Service.Service
     event.ServiceID = Service.ID
     event.Address = address !== '' && Service.Port > 0 ? joinHostPort(address, Service.Port) : address
+    if (tags.length > 0) event.Tags = tags.map((tag) => this.#text(tag, TAG_CHARS_MAX))
     return event
   }
 
