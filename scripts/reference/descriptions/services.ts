@@ -140,6 +140,17 @@ export const SERVICE_DEFINITION: Descriptions = section('Service', {
   ...SERVICE_SETTINGS,
   Check: ['A health check of the instance.', CHECK_DEFINITION],
   Checks: ['Several health checks.', CHECK_DEFINITION],
+  ConditionalTags: [
+    'Tags that the instance has only while a probe passes. A Proconsul extension. If a request omits them, a registered instance keeps those that it has; an empty list removes them.',
+    section('Conditional tag', {
+      Tag: 'The tag. The other fields are those of a check with an interval; a warning counts as a failure.',
+      ...CHECK_SETTINGS,
+      Args: 'The command and its arguments. Exit code 0 passes.',
+      ScriptArgs: 'The same as `Args`.',
+      SuccessBeforePassing: 'Consecutive passes before the tag returns; 1 by default.',
+      FailuresBeforeCritical: 'Consecutive failures before the tag goes; 1 by default.',
+    }),
+  ],
   Token: 'ACL token with which the agent syncs the service to the catalog.',
 })
 

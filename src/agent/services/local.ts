@@ -249,6 +249,7 @@ function localOptions({ config, nodeId, version, tokens, host }: OptionsDeps): L
     checkOutputMaxSize: config.checkOutputMaxSize,
     exposePorts: config.exposePorts,
     centralConfig: config.centralConfig,
+    remoteScripts: config.enableScriptChecks,
     durable: config.dataDir !== '',
     tokens: {
       agent: tokens.forAgent,

@@ -72,6 +72,25 @@ test('registers all services and fields of a JSON file', async () => {
   )
 })
 
+test('registers conditional tags, and sends an empty list of them', async () => {
+  const register = (tags: string, more = '') =>
+    services(['register', file('db.hcl', `service {\n name = "db"\n ${more}\n conditional_tags = [${tags}]\n}`)])
+  const sent = () => JSON.parse(agent.requests.at(-1)!.body).ConditionalTags
+  const primary = '{ tag = "primary", args = ["is-primary"], interval = "1s" }'
+  await register(primary)
+  assert.deepEqual(sent(), [{ Tag: 'primary', Args: ['is-primary'], Interval: '1s' }])
+  await register('')
+  assert.deepEqual(sent(), [])
+  assert.match((await register(primary, 'tags = ["Primary"]')).err, /in both tags and conditional_tags/)
+  assert.match((await register(primary, 'enable_tag_override = true')).err, /cannot be combined/)
+  const onNode = await services([
+    'register',
+    '-node=n',
+    file('node.hcl', `service { name = "db", conditional_tags = [${primary}] }`),
+  ])
+  assert.match(onNode.err, /conditional tags need an agent/)
+})
+
 test('registers from an HCL file, with a sidecar', async () => {
   const text =
     'service { name = "api" tags = ["a"] connect { sidecar_service { port = 9 } } check { tcp = "x:1" interval = "5s" } }'

@@ -2,6 +2,7 @@
 import { ApiError, type Consul, type DnsExplainedType, type DnsExplanation } from '../../api/index.ts'
 import { errorOfResponse } from '../response-error.ts'
 import type { Finding, Unchecked } from './finding.ts'
+import { checkConditionalTags } from './name/conditional-tags.ts'
 import { findingsOf } from './name/findings.ts'
 import { checkDnsPort, checkForwarding, type DnsListeners } from './name/host.ts'
 import { explainWithPlainApi } from './name/plain-api.ts'
@@ -42,14 +43,18 @@ export async function explainName(consul: Consul, name: string, options: NameOpt
   }
   if (CatalogError !== undefined) report.Unchecked.push({ Subject: 'the catalog', Reason: CatalogError })
   const { signal } = options
-  const [closedPort, forwarding] = await Promise.all([
+  const [closedPort, forwarding, tags] = await Promise.all([
     consul.agent.self({ signal }).then(
       ({ DebugConfig }) => checkDnsPort((DebugConfig ?? {}) as DnsListeners, signal),
       () => undefined,
     ),
     checkForwarding(Agent, options),
+    checkConditionalTags(consul, report.Explanation, signal),
   ])
   if (closedPort !== undefined) report.Findings.unshift(closedPort)
-  report.Findings.push(forwarding)
-  return report
+  return {
+    ...report,
+    Findings: [...report.Findings, ...tags.Findings, forwarding],
+    Unchecked: [...report.Unchecked, ...tags.Unchecked],
+  }
 }

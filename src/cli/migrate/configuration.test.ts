@@ -42,6 +42,11 @@ suite('configuration check', () => {
     assert.doesNotMatch(optOut.text, /mesh:write/)
   })
 
+  test('conditional tags bar the way back', () => {
+    const tags = 'conditional_tags = [{ tag = "a", tcp = "127.0.0.1:1", interval = "1s" }]'
+    assert.match(read('tags.hcl', `service { name = "db", ${tags} }`).text, /^differs: db: Consul rejects/)
+  })
+
   test('the Raft log backend is a difference, not a loss', () => {
     const { safe, text } = read(
       'open.hcl',

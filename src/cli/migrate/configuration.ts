@@ -57,7 +57,9 @@ export function checkConfiguration(path: string, format = ''): Finding[] {
     )
     pushAll(
       findings,
-      overrides(config).map((says): Finding => ({ standing: 'differs', subject, says })),
+      [...overrides(config), ...conditionalTags(config)].map(
+        (says): Finding => ({ standing: 'differs', subject, says }),
+      ),
     )
     if (findings.length === 0) findings.push({ standing: 'same', subject, says: 'all settings are supported' })
   } catch (error) {
@@ -65,6 +67,12 @@ export function checkConfiguration(path: string, format = ''): Finding[] {
     findings.push({ standing: 'missing', subject, says: `${WOULD_NOT_START}: ${error.message.trim()}` })
   }
   return findings
+}
+
+function conditionalTags({ services }: RuntimeConfig): string[] {
+  return services
+    .filter(({ conditionalTags, sidecar }) => conditionalTags ?? sidecar?.conditionalTags)
+    .map(({ service }) => `${service.Service}: Consul rejects conditional_tags, so remove the key before you go back`)
 }
 
 /** A file without `acl` may be one of several, so only an explicit opt-out silences this. */

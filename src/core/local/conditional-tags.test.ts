@@ -76,6 +76,11 @@ suite('local: conditional tags', () => {
     assert.equal(listed(load(agent, { ...defined, conditionalTags: undefined })), 'v1')
   })
 
+  test('a stored probe runs no program unless scripts are still enabled', () => {
+    const next = primary(conditional({ TCP: '', ScriptArgs: ['true'] })).restart()
+    assert.deepEqual([next.local.conditionalTags(), next.local.services().length], [[], 1])
+  })
+
   test('a registration that is undone leaves the probe, and declares nothing', () => {
     const agent = primary().step({ kind: 'written', ticket: 1, ok: true })
     register(agent, web({ conditionalTags: [] })).step({ kind: 'written', ticket: 2, ok: false })

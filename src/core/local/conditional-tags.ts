@@ -5,6 +5,7 @@
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant } from '../../base/text/units.ts'
+import { withoutPassword } from '../../base/text/without-password.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import { checkType, type ProbeResult } from '../../model/catalog/check-settings.ts'
 import type { ConditionalTagState } from '../../model/catalog/conditional-tag-state.ts'
@@ -110,7 +111,7 @@ export class ConditionalTags {
       Tag: tag,
       Present: isPresent,
       Type: checkType(run),
-      Output: this.#context.settings.discardCheckOutput ? '' : output,
+      Output: this.#context.settings.discardCheckOutput ? '' : withoutPassword(output),
     }))
   }
 

@@ -48,6 +48,8 @@ export interface LocalSettings {
   centralConfig: boolean
   /** Each returns "" if the token is not set. May be absent if ACLs are not used. */
   tokens?: LocalTokens
+  /** Whether a conditional tag that was registered over HTTP may run a program. */
+  remoteScripts?: boolean
   /** Why the servers cannot store a service at present, if so. */
   refusal?(service: NodeService): string | undefined
   /** Whether registrations are persisted. If false, no `store` effects are emitted. */

@@ -35,7 +35,7 @@ export function restoreFiles(
   if (handover !== undefined) applyHandover(context, handover)
 }
 
-function restoreService({ state, registry, now, log, forget }: RestoreContext, raw: unknown): void {
+function restoreService({ state, registry, settings, now, log, forget }: RestoreContext, raw: unknown): void {
   const file = readService(raw)
   if (file === undefined) return log('error', 'Failed decoding service file')
   const id = file.service.ID
@@ -44,7 +44,12 @@ function restoreService({ state, registry, now, log, forget }: RestoreContext, r
     log(state.service(id) ? 'debug' : 'warn', 'service exists, not restoring from file', { service: id })
     return forget('services', id)
   }
-  registry.storeService(now, file.service, file)
+  const conditionalTags = file.conditionalTags?.filter(({ tag, run }) => {
+    if (settings.remoteScripts || !run.ScriptArgs?.length) return true
+    log('warn', 'Conditional tag not restored: its probe needs enable_script_checks', { service: id, tag })
+    return false
+  })
+  registry.storeService(now, file.service, { ...file, conditionalTags })
   log('debug', 'restored service definition from file', { service: id })
 }
 

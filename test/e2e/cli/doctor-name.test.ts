@@ -203,6 +203,20 @@ suite('explaining a DNS name', { timeout: 240_000 }, () => {
     assert.deepEqual([reasonsOf(plain), plain.Unchecked[0]!.Permission], [{ included: ['db'] }, 'agent:read'])
   })
 
+  test('the probe of a conditional tag is shown to those who may read its service, without its secrets', async () => {
+    const HTTP = `http://me:hunter22@127.0.0.1:${client.ports.http}/none`
+    const ConditionalTags = [{ Tag: 'primary', HTTP, Header: { Authorization: ['hunter22'] }, Interval: '1h' }]
+    await client.must('PUT', '/v1/agent/service/register', { Name: 'role', ConditionalTags })
+    const list = (token?: string) => client.request('GET', '/v1/agent/conditional-tags', undefined, token)
+    await world.until('its first result', async () => JSON.stringify(await list(MANAGEMENT)).includes('404'))
+    const report = await explain('primary.role.service.consul')
+    const finding = report.Findings.find(({ Check }) => Check === 'conditional-tag')!
+    assert.match(`${finding.Summary} ${finding.Evidence}`, /^role on this agent lacks the conditional tag primary.*404/)
+    assert.doesNotMatch(JSON.stringify(report), /hunter22/)
+    assert.doesNotMatch(JSON.stringify(await list(await createToken(AGENT, ALL_NODES))), /role/)
+    await client.must('PUT', '/v1/agent/service/deregister/role')
+  })
+
   test('a DNS token that lacks node:read, or does not exist', async () => {
     const token = await createToken(ALL_SERVICES, 'node "n2" { policy = "read" }')
     await setDnsToken(token)

@@ -29,7 +29,8 @@ const LATER_NAMES = new Set(
   enable_xds_load_balancing grpc_max_conns_per_client http_max_request_body_size disable_kv_key_validation
   read_header_timeout read_timeout write_timeout idle_timeout virtual_ip_cidr_v4 virtual_ip_cidr_v6`.split(/\s+/),
 )
-const LATER = /^(default_intention_policy|feature_gates|telemetry\.certificate)$|^services?\.(.*\.)?(ports|locality)$/
+const LATER =
+  /^(default_intention_policy|feature_gates|telemetry\.certificate)$|^services?\.(.*\.)?(ports|locality|conditional_tags)$/
 const TEXTS = ['a', '', '10s', '5', '0x1', 'true', 'é "q"', '/x/']
 const NUMBERS = [0, 1, 2, 7, -1, 70_000, 2.5]
 

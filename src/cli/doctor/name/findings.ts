@@ -42,7 +42,7 @@ const ADVICE: Record<Exclude<DnsReason, 'included'>, [Severity | undefined, stri
   'not-selected': [undefined, 'Check proconsul.instance_selection.'],
   'query-filter': [undefined, "Compare the query's Tags, NodeMeta, ServiceMeta and OnlyPassing with the instances."],
   port: [undefined, 'Register the instances with that port in Ports, or correct the name.'],
-  tag: [undefined, 'Register the instances with that tag, or correct the name.'],
+  tag: [undefined, 'Register the instances with that tag, or correct the name. If it is conditional, check its probe.'],
 }
 
 /** @param knowsAddresses false if the agent's settings could not be read */
