@@ -166,6 +166,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     disk,
     dispatch: caller,
     ownName: pools.ownName,
+    syncTag: pools.syncTag,
     members,
     tokens,
     resolveToken,

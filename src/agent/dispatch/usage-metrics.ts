@@ -9,6 +9,7 @@ import { INSTANCE_KINDS } from '../../core/store/catalog/usage.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { ServiceUsage } from '../../model/cluster/operator.ts'
+import { cannotSync } from '../../model/cluster/sync-report.ts'
 import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
 import { laterParts } from '../../model/config-entries/later-uses.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -67,6 +68,8 @@ export function measureUsage(deps: UsageDeps): () => void {
     members().filter(({ status, tags }) => status === 'alive' && tags.role === role).length
   gauge('members.servers', alive('consul'))
   gauge('members.clients', alive('node'))
+  const unsynced = () => members().filter(({ status, tags }) => status === 'alive' && cannotSync(tags)).length
+  host.metrics.gauge('members.unsynced', unsynced, { datacenter })
   host.metrics.gauge('version', () => 1, { version, pre_release: '' })
 
   host.metrics.gauge('autopilot.healthy', () => Number(health?.Healthy ?? Number.NaN))

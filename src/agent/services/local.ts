@@ -95,6 +95,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   let refusedUse: FeatureUse | undefined
   const core = new Local({
     ...localOptions(deps),
+    news: deps.syncTag,
     refusal(service) {
       const use = serviceUse(service)
       const reason = use && features.refusal(use)
@@ -102,6 +103,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       return reason
     },
   })
+  host.metrics.gauge('agent.unsynced', () => Number(core.cannotSync))
   const driver = new LocalDriver(core, deps)
   const { driven, central, files } = driver
   disposables.defer(files.close)

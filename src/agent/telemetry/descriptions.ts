@@ -126,6 +126,8 @@ const CACHE = {
 const STATE = {
   'members.clients': 'Client agents that are alive.',
   'members.servers': 'Servers that are alive.',
+  'members.unsynced': 'Agents that say by gossip that they cannot sync with the catalog.',
+  'agent.unsynced': '1 while this agent cannot sync its services and checks with the catalog, and otherwise 0.',
   'state.unknown_config_entries': 'Configuration entries with a kind or a set field that this version does not know.',
   'state.config_entries': 'Configuration entries, by kind.',
   'state.connect_instances': 'Proxies, gateways and Connect-native service instances, by kind.',

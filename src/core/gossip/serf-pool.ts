@@ -12,6 +12,7 @@ import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { RELEASE_TAG } from '../../model/cluster/release.ts'
+import { STARTING, SYNC_TAG } from '../../model/cluster/sync-report.ts'
 import { Affiliation } from './affiliation.ts'
 import { retransmitLimit } from './broadcasts.ts'
 import { Conflicts } from './conflict.ts'
@@ -39,6 +40,8 @@ import { GossipTimers } from './timers.ts'
 
 /** Maximum size of memberlist's node metadata. */
 const META_BYTES_MAX = 512
+/** For the other tags to grow while a report stands. */
+const SPARE_TAG_BYTES = 16
 const CANDIDATES_PER_SLICE = 512
 
 export class Pool implements Serf, Delegate {
@@ -61,10 +64,12 @@ export class Pool implements Serf, Delegate {
   readonly #state: SerfState
   readonly #affiliation: Affiliation
   #tags: Record<string, string>
+  #syncTag: string | undefined
 
   constructor(options: SerfOptions) {
     this.#options = options
     this.#tags = options.tags
+    this.#syncTag = options.syncTag
     const { codec, random, serf, metrics = NO_METRICS } = options
     const meters = serfMeters(metrics)
     this.#meters = meters
@@ -269,6 +274,12 @@ export class Pool implements Serf, Delegate {
       case 'set-tags':
         this.#setTags(input.ticket, withRestartingTag(input.tags, RESTARTING_TAG in this.#tags))
         return
+      case 'set-sync-tag':
+        this.#syncTag = input.text
+        this.#list.update()
+        // The leader must learn of a sync's end before it acts on the report that preceded it.
+        this.#list.introduceToAll(this.#roster.servers())
+        return
     }
   }
 
@@ -282,6 +293,11 @@ export class Pool implements Serf, Delegate {
 
   members(): SerfMember[] {
     return this.#roster.all()
+  }
+
+  syncTagRoom(): number {
+    const tags = this.#affiliation.withClusterTag({ ...withRestartingTag(this.#tags, true), [SYNC_TAG]: '' })
+    return META_BYTES_MAX - SPARE_TAG_BYTES - this.#options.codec.encodeTags(tags).length
   }
 
   get roster(): Serf['roster'] {
@@ -401,7 +417,13 @@ export class Pool implements Serf, Delegate {
   // ---- memberlist's delegate
 
   meta(): Uint8Array {
-    return this.#encodeTags(this.#affiliation.withClusterTag(this.#tags))
+    const tags = this.#affiliation.withClusterTag(this.#tags)
+    // A report yields to the other tags. The leader then leaves the node's marks as they are.
+    for (const text of this.#syncTag === undefined ? [] : [this.#syncTag, STARTING]) {
+      const meta = this.#encodeTags({ ...tags, [SYNC_TAG]: text })
+      if (meta.length <= META_BYTES_MAX) return meta
+    }
+    return this.#encodeTags(tags)
   }
 
   get boundary(): Boundary {

@@ -1,6 +1,7 @@
 /**
- * The leader's view of each node: when to compare it with gossip, and when to repeat a write. reconcile.ts decides what
- * to write. Every server runs this core, so that an election prolongs no grace period, but only the leader writes.
+ * The leader's view of each node: when to compare it with gossip, and when to repeat a write. reconcile.ts and
+ * unsynced.ts decide what to write. Every server runs this core, so that an election prolongs no grace period, but only
+ * the leader writes.
  *
  * | state | gossip | the node |
  * |---|---|---|
@@ -17,7 +18,9 @@ import { fold } from '../../base/text/text.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
-import { SERF_HEALTH } from '../../model/catalog/health.ts'
+import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
+import { markKindOf } from '../../model/catalog/unsynced-check.ts'
+import { SYNC_TAG } from '../../model/cluster/sync-report.ts'
 import type { Command } from '../../model/command.ts'
 import type { MemberEventKind, SerfMember } from '../gossip/roster.ts'
 import { nodeById } from '../store/catalog/catalog.ts'
@@ -36,6 +39,7 @@ import {
   reconcileUnknown,
   type Verdict,
 } from './reconcile.ts'
+import { RecentSyncs, reconcileMarks } from './unsynced.ts'
 
 /** A scan repairs what others have written to a member's node. */
 const SCAN_MS: Millis = 60_000
@@ -76,8 +80,11 @@ export interface NodeSources {
 export type NodesInput =
   | { kind: 'lead' | 'follow' | 'restore' }
   | { kind: 'member'; event: MemberEventKind; member: SerfMember }
-  /** A commit has changed a node or its serfHealth check, or was a sync of the agent with the node ID `syncedBy`. */
-  | { kind: 'commit'; name: string; syncedBy?: string }
+  /**
+   * A commit has changed a node or its serfHealth check, or was a sync of the agent with the node ID `syncedBy`.
+   * With `instance`, it was a sync of that service ID, or the removal of its mark.
+   */
+  | { kind: 'commit'; name: string; syncedBy?: string; instance?: string | undefined }
   | { kind: 'scanned'; names: readonly string[] }
   | { kind: 'written'; name: string }
   | { kind: 'failed'; name: string; error: string; isConflict: boolean }
@@ -101,6 +108,10 @@ interface Entry {
   write: 'none' | 'current' | 'outdated'
   /** Consecutive failed writes. */
   failures: number
+  /** The node is compared again after the write in flight, since its marks and its other rows are written apart. */
+  isMarking?: boolean
+  /** When a report counts that a recent sync has overtaken. */
+  reviewAt?: Instant | undefined
 }
 
 const MEMBER: State = { kind: 'member' }
@@ -113,6 +124,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
   readonly #entries = new Map<string, Entry>()
   /** When the leader compares each entry next. It has none whose write is in flight. */
   readonly #due = new Deadlines<Entry>()
+  readonly #syncs = new RecentSyncs()
   #effects: NodesEffect[] = []
   #now: Instant
   #isLeading = false
@@ -146,7 +158,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
         this.#onMember(input.event, input.member)
         break
       case 'commit':
-        this.#onCommit(input.name, input.syncedBy)
+        this.#onCommit(input.name, input.syncedBy, input.instance)
         break
       case 'scanned':
         for (const name of input.names) this.#onScanned(name)
@@ -213,9 +225,12 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
   }
 
   /** It only schedules, since nothing may be proposed while a commit is being published. */
-  #onCommit(name: string, syncedBy: string | undefined): void {
+  #onCommit(name: string, syncedBy: string | undefined, instance: string | undefined): void {
     const members = this.#sources.named(name)
     if (members.length > 0) {
+      const tag = members.find(({ status }) => status === 'alive')?.tags[SYNC_TAG]
+      if (instance !== undefined) this.#syncs.add(this.#now, name, instance, tag)
+      if (instance !== undefined && tag !== undefined && this.#isLeading) this.#schedule(this.#entryOf(name), this.#now)
       const isGone = members.every(({ status }) => status !== 'alive')
       if (this.#isLeading && isGone) this.#onLateCommit(name, members, syncedBy !== undefined)
     } else if (this.#isLeading || !this.#read((txn) => isSeenAlive(txn, name))) this.#classify(name, syncedBy)
@@ -324,7 +339,10 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     this.#effects.push({ kind: 'write', name: entry.name, command: found.command })
   }
 
-  #decide(txn: ReadTxn, { name, state, event, failures }: Entry): Reconciliation | undefined {
+  #decide(txn: ReadTxn, entry: Entry): Reconciliation | undefined {
+    const { name, state, event, failures } = entry
+    entry.isMarking = false
+    entry.reviewAt = undefined
     if (state.kind === 'unknown')
       return reconcileUnknown(txn, name, this.#verdict(txn, name, state), this.#sources.isPeer, this.#self)
     const members = this.#sources.named(name)
@@ -333,7 +351,14 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     // A former name is alive until its failure is detected. Renaming the node back would remove its services.
     const isNews = event !== undefined && failures <= IMMEDIATE_RETRIES
     if (!isNews && first?.status === 'alive' && this.#otherName(first) !== undefined) return undefined
-    return reconcileNode(txn, name, members.map(gossipMember), this.#self, event === 'join' ? name : undefined)
+    const node = reconcileNode(txn, name, members.map(gossipMember), this.#self, event === 'join' ? name : undefined)
+    const alive = members.find(({ status }) => status === 'alive')
+    if (alive === undefined) return node
+    const marks = reconcileMarks(txn, alive, { now: this.#now, syncs: this.#syncs, datacenter: this.#self.datacenter })
+    entry.reviewAt = marks.reviewAt
+    // Marks precede the serfHealth of a returning node, unless their write keeps failing.
+    entry.isMarking = marks.write !== undefined || (node?.command !== undefined && alive.tags[SYNC_TAG] !== undefined)
+    return marks.write === undefined || (node?.command && failures > IMMEDIATE_RETRIES) ? node : marks.write
   }
 
   /**
@@ -356,6 +381,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     if (!this.#isLeading) {
       if (entry.state.kind !== 'unknown') this.#forget(entry)
     } else if (isOutdated) this.#compare(entry)
+    else if (failure === undefined && entry.isMarking) this.#due.set(entry, this.#now)
     else if (failure === undefined) this.#settle(entry)
     else this.#retry(entry, failure)
   }
@@ -375,6 +401,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     entry.failures = 0
     if (state.kind === 'unknown') this.#due.set(entry, this.#now + POLL_MS)
     else if (state.kind === 'left' && this.#now < state.until) this.#due.set(entry, state.until)
+    else if (entry.reviewAt !== undefined) this.#due.set(entry, entry.reviewAt)
     else this.#forget(entry)
   }
 
@@ -417,8 +444,13 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
 /** The inputs that a commit causes. Most commits have none. */
 export function changedNodes({ command, changes }: Commit): NodesInput[] {
   const inputs: NodesInput[] = []
-  if (command?.type === 'Register' && isAgentSync(command.body))
-    inputs.push({ kind: 'commit', name: command.body.Node, syncedBy: command.body.ID })
+  if (command?.type === 'Register' && isAgentSync(command.body)) {
+    const { Node, ID, Service, Checks } = command.body
+    inputs.push({ kind: 'commit', name: Node, syncedBy: ID, instance: Service?.ID ?? Checks?.[0]?.ServiceID })
+  } else if (command?.type === 'Deregister' && markKindOf(command.body.CheckID ?? '') !== undefined) {
+    const mark = changes.find(({ table }) => table === 'checks')?.before as HealthCheck | undefined
+    inputs.push({ kind: 'commit', name: command.body.Node, instance: mark?.ServiceID })
+  }
   for (const { table, before, after } of changes) {
     if (table !== 'nodes' && table !== 'checks') continue
     const row = (after ?? before) as { Node: string; CheckID?: string } | undefined

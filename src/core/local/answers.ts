@@ -109,7 +109,12 @@ export class Answers {
   }
 
   isOutage(now: Instant): boolean {
-    return this.#silentSince !== null && now >= this.#silentSince + SILENCE_MS
+    return now >= (this.outageAt() ?? Number.POSITIVE_INFINITY)
+  }
+
+  /** When the present silence of the servers begins to count as an outage. */
+  outageAt(): Instant | null {
+    return this.#silentSince === null ? null : this.#silentSince + SILENCE_MS
   }
 
   releaseAll(): void {

@@ -28,6 +28,7 @@ interface HandedEntry<Row> {
 export interface HandedService extends HandedEntry<NodeService> {
   /** Its name in the catalog, if it is known to be there. */
   listedName?: string | undefined
+  listedTags?: string[] | undefined
   /** The request for central configuration whose response is in the service's file. It is only compared. */
   answeredRequest?: unknown
   virtualAddresses?: Record<string, ServiceAddress> | undefined

@@ -34,6 +34,7 @@ export function saveHandover({ settings, state, checks, tags, now }: HandoverCon
       isDeleted: entry.deleted,
       removal: entry.removal,
       listedName: state.listed.serviceName(id),
+      listedTags: [...state.listed.tagsOf(id)],
       answeredRequest: entry.awaitingDefaults ? undefined : defaultsRequest(entry),
       virtualAddresses: entry.virtualAddresses,
       isRetagged: state.retagged.has(id),
@@ -74,7 +75,8 @@ export function applyHandover(context: HandoverContext, handover: LocalHandover)
 function continueService({ state, tags, now }: HandoverContext, handed: HandedService): void {
   const row = { ...NO_SERVICE, ...handed.row }
   const id = row.ID
-  if (handed.listedName !== undefined) state.listed.setService({ ...row, Service: handed.listedName })
+  if (handed.listedName !== undefined)
+    state.listed.setService({ ...row, Service: handed.listedName, Tags: handed.listedTags ?? row.Tags })
   // The first sync would miss it if the agent's token cannot read it.
   if (state.serviceIdLike(id) === undefined) return state.setService(id, { service: row, ...removalOf(handed) })
   const entry = state.services.get(id)

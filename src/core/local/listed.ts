@@ -18,12 +18,16 @@ export function worst(checks: Iterable<HealthCheck>): number {
 }
 
 export class Listed {
-  readonly #names = new Map<string, string>()
+  readonly #services = new Map<string, Pick<NodeService, 'Service' | 'Tags'>>()
   readonly #checks = new Map<string, HealthCheck>()
   readonly #checksByService = new Map<string, Set<HealthCheck>>()
 
   serviceName(id: string): string | undefined {
-    return this.#names.get(fold(id))
+    return this.#services.get(fold(id))?.Service
+  }
+
+  tagsOf(id: string): readonly string[] {
+    return this.#services.get(fold(id))?.Tags ?? []
   }
 
   check(id: string): HealthCheck | undefined {
@@ -44,8 +48,8 @@ export class Listed {
     return found
   }
 
-  setService({ ID, Service }: NodeService): void {
-    this.#names.set(fold(ID), Service)
+  setService({ ID, Service, Tags }: NodeService): void {
+    this.#services.set(fold(ID), { Service, Tags })
   }
 
   setCheck(check: HealthCheck): void {
@@ -57,7 +61,7 @@ export class Listed {
 
   /** The catalog deletes a service's checks with it. */
   deleteService(id: string): void {
-    this.#names.delete(fold(id))
+    this.#services.delete(fold(id))
     for (const { CheckID } of this.checksOf(id)) this.deleteCheck(CheckID)
   }
 
@@ -72,7 +76,7 @@ export class Listed {
   }
 
   clear(): void {
-    this.#names.clear()
+    this.#services.clear()
     this.#checks.clear()
     this.#checksByService.clear()
   }

@@ -15,6 +15,7 @@ import type { HealthCheck } from '../../model/catalog/health.ts'
 import { originOf } from '../../model/catalog/origin.ts'
 import { maintenanceCheck } from '../../model/catalog/registration-defaults.ts'
 import { Answers } from './answers.ts'
+import { BadNews } from './bad-news.ts'
 import { hasDefaultsFor } from './carry-over.ts'
 import { Checks, earliest } from './checks.ts'
 import { ConditionalTags } from './conditional-tags.ts'
@@ -93,6 +94,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
   readonly #undo = new UndoLog()
   readonly #registry: Registry
   readonly #answers: Answers
+  readonly #news: BadNews
   #now: Instant = 0
   /** The settings before the last reload, in case it is undone. */
   #beforeLoad: ({ ticket: number } & NodeSettings) | undefined
@@ -111,10 +113,9 @@ export class Local implements Core<LocalInput, LocalEffect> {
     this.#checks = new Checks(this.#context, this.#state, random, attempts)
     this.#tags = new ConditionalTags(this.#context, this.#state, random, attempts)
     this.#answers = new Answers(this.#context, this.#undo, (ticket) => this.#rollBack(ticket))
-    this.#sync = new Sync(
-      { ...this.#context, state: this.#state, checks: this.#checks, answers: this.#answers },
-      random,
-    )
+    const deps = { ...this.#context, state: this.#state, checks: this.#checks, answers: this.#answers }
+    this.#news = new BadNews(deps, random)
+    this.#sync = new Sync({ ...deps, news: this.#news }, random)
     this.#registry = new Registry(this.#context, this.#state, this.#checks, this.#tags, this.#undo)
   }
 
@@ -136,6 +137,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
     this.#tags.tick(now)
     this.#sync.tick(now)
     this.#answers.tick(now)
+    if (this.#sync.isRunning) this.#news.tick(now)
   }
 
   take(): LocalEffect[] {
@@ -143,7 +145,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
   }
 
   wakeAt(): Instant | null {
-    return earliest(this.#checks.wakeAt(), this.#tags.wakeAt(), this.#sync.wakeAt(), this.#answers.wakeAt())
+    const newsAt = this.#sync.isRunning ? this.#news.wakeAt() : null
+    return earliest(this.#checks.wakeAt(), this.#tags.wakeAt(), this.#sync.wakeAt(), this.#answers.wakeAt(), newsAt)
   }
 
   /** In the order of registration. */
@@ -189,6 +192,11 @@ export class Local implements Core<LocalInput, LocalEffect> {
   /** Whether the servers have stopped responding to anti-entropy. */
   isOutage(now: Instant): boolean {
     return this.#answers.isOutage(now)
+  }
+
+  /** Whether anti-entropy is without a response, or cannot write some bad news. */
+  get cannotSync(): boolean {
+    return this.#news.cannotSync
   }
 
   /** Number of TTL checks. */

@@ -12,6 +12,7 @@ import type { CentralConfigRequest, CentralDefaults } from '../../model/config-e
 import type { ErrorCode, ErrorKind } from '../../model/errors.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
+import type { NewsChannel } from './bad-news.ts'
 import type { LocalHandover } from './handover-format.ts'
 
 /** The agent's token, and the fallback tokens for services and checks that have none. */
@@ -52,6 +53,8 @@ export interface LocalSettings {
   remoteScripts?: boolean
   /** Why the servers cannot store a service at present, if so. */
   refusal?(service: NodeService): string | undefined
+  /** Without it, no `announce` effects are emitted. */
+  news?: NewsChannel
   /** Whether registrations are persisted. If false, no `store` effects are emitted. */
   durable: boolean
 }
@@ -211,6 +214,8 @@ export type LocalEffect =
   | { kind: 'unfollow-defaults'; id: string }
   /** A probe has changed a service's tags, which those who watch the service must learn. */
   | { kind: 'retagged'; id: string }
+  /** Set or remove the gossip tag of an agent that cannot sync. */
+  | { kind: 'announce'; text: string | undefined }
   /** The request took effect. Report `written` once its `store` effect has completed. */
   | { kind: 'done'; ticket: number }
   /** Respond to the caller. With a refusal, the request has been undone. */

@@ -94,6 +94,8 @@ export class LocalState {
   nodeDirty = true
   /** Set whenever an entry becomes dirty. A sync resets it. */
   touched = false
+  /** Counts those occasions. */
+  changes = 0
   /** Set whenever a service or check is added, replaced or removed. exposed.ts resets it. */
   redefined = false
   /** IDs of the checks from before the start whose status is neither a result of their own nor the catalog's yet. */
@@ -210,6 +212,7 @@ export class LocalState {
     this.dirty[table].add(id)
     this.#collected?.[table].add(id)
     this.touched = true
+    this.changes += 1
   }
 
   #drop(table: keyof Ids, id: string): void {

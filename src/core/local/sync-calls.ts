@@ -7,6 +7,7 @@ import type { Origin } from '../../model/catalog/origin.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { isAclError } from '../../model/errors.ts'
 import type { Answers } from './answers.ts'
+import type { BadNews } from './bad-news.ts'
 import type { Checks } from './checks.ts'
 import type { LocalCall, LocalContext, LocalInput, LocalSettings } from './messages.ts'
 import type { LocalState } from './state.ts'
@@ -15,6 +16,7 @@ export interface SyncDeps extends LocalContext {
   state: LocalState
   checks: Checks
   answers: Answers
+  news: BadNews
 }
 
 export type Call = Pick<LocalCall, 'method' | 'args'>

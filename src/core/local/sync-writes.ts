@@ -130,6 +130,10 @@ export class SyncWrites {
     if (state.checks.get(id) === entry) state.dropCheck(id)
   }
 
+  *removeMark(CheckID: string): Task {
+    yield* this.deregister({ CheckID })
+  }
+
   /**
    * Uses the agent token, since the registration's may have been deleted, and that of `entry` if the agent's is denied.
    * @returns whether the row is gone

@@ -5,6 +5,7 @@
  */
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
+import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import { earliest } from './checks.ts'
 import { type Ids, overlap } from './state.ts'
 import { type Call, type CallResult, failureOf, type SyncDeps } from './sync-calls.ts'
@@ -120,13 +121,13 @@ export class Sync {
   }
 
   #begin(now: Instant, isScheduled: boolean): void {
-    const { state, settings, answers } = this.#deps
-    const full = isScheduled || state.needsFullSync
+    const { state, settings, answers, news } = this.#deps
+    const full = isScheduled || state.needsFullSync || news.mayHaveMarks
     if (isScheduled) this.#soonFull = null
     if (full) this.#nextFull = now + settings.syncInterval + this.#stagger(settings.syncInterval)
     // A server that has just restarted may not have the last status of the restored checks yet.
     const mayLag = state.restoredChecks.size > 0 || this.#needsLeaderRead || now - this.#wroteAt <= RECENT_WRITE_MS
-    const allowStale = !mayLag && !answers.isWaiting
+    const allowStale = !mayLag && !answers.isWaiting && !news.mayHaveMarks
     // If the reads fail, the requests that wait now have had their attempt.
     answers.runPlanned()
     this.#run = new SyncRun(this.#deps, {
@@ -141,13 +142,14 @@ export class Sync {
     const id = ++this.#lastCallId
     this.#pendingCalls += 1
     if (call.method === 'Catalog.Register' || call.method === 'Catalog.Deregister') this.#wroteAt = now
+    if (call.method === 'Catalog.Register') this.#deps.news.promises.offered(call.args as RegisterRequest)
     this.#deps.answers.called(now)
     this.#deps.emit({ kind: 'call', id, ...call })
     return id
   }
 
   #end(now: Instant, run: SyncRun): void {
-    const { answers, log } = this.#deps
+    const { answers, news, log } = this.#deps
     const { full } = run.options
     const { failure, refusal, postponed } = run.writes
     this.#run = null
@@ -156,6 +158,9 @@ export class Sync {
     if (full && failure === null) this.#startedAt = null
     run.end()
     if (failure === null) answers.serversResponded(now, true)
+    // A run that began before the report has not looked for marks.
+    if (failure === null && !full && news.mayHaveMarks) this.#soonFull = now
+    else if (failure === null) news.runSucceeded()
     answers.runEnded(failure === null ? postponed : undefined)
     this.#phase = full && failure !== null ? 'retrying' : 'waiting'
     const error = failure ?? refusal

@@ -18,7 +18,7 @@ const SERVER_SERVICE = 'consul'
 
 /** Best first. Maintenance covers the checks of an instance that was stopped for it, but not a dead agent. */
 const STATES = ['Passing', 'Warning', 'Critical', 'Maintenance', 'Unreachable'] as const
-const MAINTENANCE = /^_(node_maintenance$|service_maintenance:)/
+const MAINTENANCE = /^_(node_maintenance$|service_maintenance:(?!_proconsul_unsynced:))/
 
 export const isFailing = ({ Status }: HealthCheck): boolean => Status === 'critical' || Status === 'warning'
 

@@ -62,6 +62,7 @@ export interface PoolDeps {
   bind: GossipAddress
   advertise: string
   tags: Record<string, string>
+  syncTag?: string | undefined
   memberlist: MemberlistConfig
   keyring: PoolKeys
   /** Persists the pool's members across restarts. */
@@ -148,6 +149,7 @@ export class GossipPool {
       name: deps.name,
       address: { host: deps.advertise, port: this.port },
       tags: deps.tags,
+      syncTag: deps.syncTag,
       client: deps.client,
       incarnation: Math.max(firstIncarnation(host.date()), lastIncarnation + 1),
       memberlist: deps.memberlist,
@@ -268,6 +270,10 @@ export class GossipPool {
 
   async setTags(tags: Record<string, string>): Promise<void> {
     await this.#submit({ kind: 'set-tags', tags })
+  }
+
+  setSyncTag(text: string | undefined): void {
+    this.#driven.send({ kind: 'set-sync-tag', text })
   }
 
   /** Queries all members that match the filters. Resolves when the query times out. */

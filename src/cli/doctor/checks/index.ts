@@ -17,6 +17,7 @@ import { setAsideStates } from './set-aside.ts'
 import * as startup from './startup.ts'
 import * as tokens from './tokens.ts'
 import { doubts } from './unknown.ts'
+import { unsyncedAgents } from './unsynced.ts'
 import * as views from './views.ts'
 
 /** Causes come before their symptoms, since a check leaves out the agents that an earlier one has explained. */
@@ -86,6 +87,7 @@ const CHECKS: readonly Check[] = [
   log.refusedAgents,
   log.reachedLimits,
   datacenter.failedNodes,
+  unsyncedAgents,
   catalog.nodes,
   catalog.registrations,
   datacenter.maintenance,

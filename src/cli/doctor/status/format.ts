@@ -30,6 +30,7 @@ export function formatStatus(status: Status, nowMs: number, paint: Paint): strin
     leaderRow(status),
     serversRow(status, nowMs),
     ...healthRows(status, nowMs),
+    unsyncedRow(status),
     ...upkeepRows(status, nowMs),
     clusterRow(status),
   ].flatMap(linesOf)
@@ -128,6 +129,10 @@ function healthRows(status: Status, nowMs: number): Row[] {
     row('Nodes', FailingNodes, nodes, LINES_MAX.nodes),
     ['Drains', undefined, drains.join('; ') || (isPartial(status) ? 'none among those that could be read' : 'none')],
   ]
+}
+
+function unsyncedRow({ Unsynced }: Status): Row | undefined {
+  return Unsynced && ['Cannot sync', 'warning', listOf(Unsynced)]
 }
 
 function upkeepRows(

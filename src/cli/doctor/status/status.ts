@@ -25,6 +25,7 @@ import { readSelf } from '../gather.ts'
 import { type Peer, type PeerState, pairPeers, peersOf } from '../peers.ts'
 import { type NextExpiry, readNextExpiry } from './expiry.ts'
 import { type Failing, isTimeout, Reads, readFailing } from './read.ts'
+import { readUnsynced } from './unsynced.ts'
 import { type ReleaseInUse, releasesInUse } from './versions.ts'
 
 const READ_MS = 5_000
@@ -65,6 +66,8 @@ export interface Status {
   IsTruncated?: true
   /** The nodes and instances that are in maintenance or, with a `DrainID`, drained. `ServiceID` is "" for a node. */
   Drains?: { Node: string; ServiceID: string; Since?: string | undefined; DrainID?: string }[]
+  /** The agents that say by gossip that they cannot sync. Absent if there is none, and for another datacenter. */
+  Unsynced?: string[]
   Certificate?: NextExpiry | undefined
   /** `Time` is "" if no backup has succeeded. Absent if none are scheduled. */
   Backup?: { Status: Severity; Time: string; Error: string }
@@ -76,6 +79,16 @@ export interface Status {
 
 /** Rejects if the agent does not respond. @param isLocal whether the datacenter is the agent's own */
 export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number): Promise<Status> {
+  const options = { timeoutMs: READ_MS }
+  const [status, Unsynced] = await Promise.all([
+    readOfServers(consul, isLocal, nowMs),
+    isLocal ? readUnsynced(consul, options) : [],
+  ])
+  if (Unsynced.length === 0) return status
+  return { ...status, Status: status.Status === 'critical' ? 'critical' : 'warning', Unsynced }
+}
+
+async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): Promise<Status> {
   const options = { timeoutMs: READ_MS }
   const reads = new Reads()
   const leader = await consul.status.leader(options).catch(async (error: unknown) => {

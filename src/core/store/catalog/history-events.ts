@@ -13,6 +13,7 @@ import type { HealthCheck } from '../../../model/catalog/health.ts'
 import { type EventType, NO_EVENT, type StoredEvent } from '../../../model/catalog/history.ts'
 import { NOTIFY_CURSOR_PREFIX, NOTIFY_LEDGER_PREFIX } from '../../../model/catalog/notify.ts'
 import type { Cause } from '../../../model/catalog/origin.ts'
+import { markKindOf } from '../../../model/catalog/unsynced-check.ts'
 import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
 import { tokenByAccessor } from '../acl/acl.ts'
 import { tokenBySecret } from '../acl/acl-reads.ts'
@@ -64,7 +65,7 @@ export function isFailing(check: Pick<HealthCheck, 'Status'> | undefined): boole
 
 /** Drains have such IDs too. */
 export function isMaintenanceId(checkId: string): boolean {
-  return checkId === '_node_maintenance' || checkId.startsWith('_service_maintenance:')
+  return checkId === '_node_maintenance' || (checkId.startsWith('_service_maintenance:') && !markKindOf(checkId))
 }
 
 /** @param txn the state after the commit */

@@ -1,0 +1,127 @@
+/**
+ * The gossip tag in which an agent that cannot sync contradicts the catalog (docs/internals/anti-entropy.md).
+ *
+ * The rows of an instance amount to a few claims, such as "it has the tag primary". A report refutes a claim in two
+ * ways: by listing its hash, or by leaving it out of a Bloom filter of all claims that hold. The list is exact however
+ * many instances the agent has. The filter covers what the agent does not know about the catalog, as after a restart
+ * or a restore. A false positive of the filter can only hide bad news.
+ */
+import { fold } from '../../base/text/text.ts'
+
+export const SYNC_TAG = 'proconsul_us'
+/** The tag of an agent that has started, and has not synced yet. */
+export const STARTING = 's'
+
+/** The ID "" stands for the node, whose checks count for all its instances. */
+export const claims = {
+  registered: (id: string, name: string) => `r${fold(id)}\0${fold(name)}`,
+  inService: (id: string) => `m${fold(id)}`,
+  notCritical: (id: string) => `c${fold(id)}`,
+  /** Each of its checks has had a result since the agent started. */
+  checked: (id: string) => `k${fold(id)}`,
+  tagged: (id: string, tag: string) => `t${fold(id)}\0${fold(tag)}`,
+  /** With `EnableTagOverride`, the catalog's tags count until the agent has newer ones. */
+  tagsOverridden: (id: string) => `o${fold(id)}`,
+  /** The agent has read the catalog since its start. Before that, it cannot tell whose tags are newer. */
+  knowsCatalog: 'n',
+}
+
+export interface Claims {
+  held: readonly string[]
+  /** By instance, the most important first. The claims of one instance are listed together or not at all. */
+  denied: readonly (readonly string[])[]
+}
+
+export interface SyncReport {
+  /** Whether the list has any claim. */
+  hasDenials: boolean
+  /** The number of instances for which the list had no room. */
+  omitted: number
+  refutes(claim: string): boolean
+}
+
+const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
+const DIGIT_BITS = 6
+const HASH_DIGITS = 5
+/** About one false positive in 30,000. A filter gets less if the room ends. */
+const BITS_PER_CLAIM = 24
+const BITS_PER_CLAIM_MIN = 2
+const PROBES_MAX = 9
+const OMITTED_MAX = 99_999
+/** The fields are the version, the number of omitted instances, the list, the filter's probes and the filter. */
+const FORMAT = /^1:(\d{1,5}):((?:[\w-]{5}){0,102}):(\d):([\w-]{0,512})$/
+const FRAME_LENGTH = '1:99999::9:'.length
+
+/** @param room the length that the text may have, though it always has the few characters of its frame */
+export function encodeSyncReport({ held, denied }: Claims, room: number): string {
+  const taken = new Set(denied.length === 0 ? [] : held.map(shortHash))
+  let list = ''
+  let omitted = 0
+  for (const group of denied) {
+    const hashes = group.map(shortHash)
+    const fits = FRAME_LENGTH + list.length + hashes.length * HASH_DIGITS <= room
+    // A hash that a true claim shares would withdraw a neighbour.
+    if (fits && !hashes.some((hash) => taken.has(hash))) list += hashes.join('')
+    else omitted += 1
+  }
+  return `1:${Math.min(omitted, OMITTED_MAX)}:${list}:${encodeFilter(held, room - FRAME_LENGTH - list.length)}`
+}
+
+/** @returns undefined for `STARTING`, and for any text that is malformed or of a later version */
+export function decodeSyncReport(text: string | undefined): SyncReport | undefined {
+  const fields = text === undefined ? null : FORMAT.exec(text)
+  if (fields === null) return undefined
+  const [, omitted, list = '', probes, filter = ''] = fields
+  const listed = new Set(list.match(/.{5}/g))
+  const isSet = (bit: number) => (DIGITS.indexOf(filter[Math.floor(bit / DIGIT_BITS)]!) >> (bit % DIGIT_BITS)) & 1
+  return {
+    hasDenials: listed.size > 0,
+    omitted: Number(omitted),
+    refutes: (claim) =>
+      listed.has(shortHash(claim)) || (filter !== '' && !bitsOf(claim, Number(probes), filter.length).every(isSet)),
+  }
+}
+
+/** Whether a member's tags say that it cannot sync. */
+export function cannotSync(tags: Readonly<Record<string, string>>): boolean {
+  return FORMAT.test(tags[SYNC_TAG] ?? '')
+}
+
+function encodeFilter(held: readonly string[], room: number): string {
+  const count = Math.max(1, held.length)
+  const length = Math.min(room, Math.ceil((count * BITS_PER_CLAIM) / DIGIT_BITS))
+  const bitsPerClaim = (length * DIGIT_BITS) / count
+  if (bitsPerClaim < BITS_PER_CLAIM_MIN) return '0:'
+  const probes = Math.min(PROBES_MAX, Math.round(bitsPerClaim * Math.LN2))
+  const digits = new Uint8Array(length)
+  for (const claim of held) {
+    for (const bit of bitsOf(claim, probes, length)) digits[Math.floor(bit / DIGIT_BITS)]! |= 1 << (bit % DIGIT_BITS)
+  }
+  return `${probes}:${Array.from(digits, (digit) => DIGITS[digit]).join('')}`
+}
+
+function bitsOf(claim: string, probes: number, digits: number): number[] {
+  const hash = hashOf(claim, 1)
+  return Array.from({ length: probes }, (_, i) => mix(hash + Math.imul(i, 0x9e3779b9)) % (digits * DIGIT_BITS))
+}
+
+export function shortHash(claim: string): string {
+  const hash = hashOf(claim, 0)
+  let text = ''
+  for (let i = 0; i < HASH_DIGITS; i++) text += DIGITS[(hash >>> (i * DIGIT_BITS)) % DIGITS.length]
+  return text
+}
+
+/** FNV-1a over the UTF-16 code units. It is part of the tag's format. */
+function hashOf(text: string, seed: number): number {
+  let hash = 0x811c9dc5 ^ mix(seed)
+  for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193)
+  return mix(hash)
+}
+
+/** The finalizer of MurmurHash3. */
+function mix(value: number): number {
+  let hash = Math.imul(value ^ (value >>> 16), 0x85ebca6b)
+  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35)
+  return (hash ^ (hash >>> 16)) >>> 0
+}

@@ -1,0 +1,202 @@
+/** Whole agents: what an agent that cannot sync knows to be bad leaves discovery, and nothing else does. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Datacenter, runIn } from './agents/datacenter.ts'
+import { runDoctor } from './agents/doctor.ts'
+import type { LinkEffect } from './agents/links.ts'
+import type { Machine } from './agents/machine.ts'
+
+const BOUND_MS = 10_000
+const FAIL_OPEN = { proconsul: { instance_selection: { db: { fail_open: true } } } }
+
+/** `client` looks names up, `host` has the instances, and the others carry gossip. */
+class Cluster extends Datacenter {
+  readonly host = this.add('host', {})
+
+  constructor(servers = 1) {
+    super(servers, { shared: { ...FAIL_OPEN, connect: { enabled: false } } })
+    this.add('relay', {})
+  }
+
+  /** As Patroni does it. */
+  async register(Name: string, Tags: string[] = [], more: object = {}): Promise<void> {
+    const Check = { CheckID: Name, TTL: '1h', Status: 'passing' }
+    await this.atHost('PUT /v1/agent/service/register', { Name, Tags, EnableTagOverride: true, Check, ...more })
+  }
+
+  async atHost(request: string, content: object | string = ''): Promise<void> {
+    assert.match(await this.send(request, content, { at: this.host }), /^200/, request)
+  }
+
+  /** @returns the function that heals it */
+  cut(from: Machine[], to: Machine[], effect: LinkEffect = {}): () => void {
+    const faults = [
+      { from, to, loss: 1, ...effect },
+      { from: to, to: from, loss: 1, ...effect },
+    ]
+    for (const fault of faults) this.network.faults.add(fault)
+    return () => {
+      for (const fault of faults) this.network.faults.delete(fault)
+    }
+  }
+
+  async resolves(name: string): Promise<boolean> {
+    return (await this.lookUp(`${name}.service.consul`)) > 0
+  }
+
+  async becomes(name: string, expected: boolean, boundMs = BOUND_MS): Promise<void> {
+    const since = this.world.now
+    await this.until(`${name} resolves: ${expected}`, async () => (await this.resolves(name)) === expected)
+    assert.ok(this.world.now - since <= boundMs, `${name} took ${this.world.now - since} ms`)
+  }
+
+  /** Reads the leader's catalog every 50 ms. */
+  async stays(passing: Record<string, boolean>, forMs: number): Promise<void> {
+    for (const end = this.world.now + forMs; this.world.now < end; await this.sleep(50)) {
+      for (const [query, expected] of Object.entries(passing)) {
+        const found = await this.send(`GET /v1/health/service/${query}&passing&stale`, '', { at: this.servers[0]! })
+        assert.equal(found !== '200 []', expected, `${query} at ${this.world.now}`)
+      }
+    }
+  }
+
+  async marks(): Promise<string[]> {
+    const checks = await this.json<{ CheckID: string }[]>('GET /v1/health/node/host')
+    return checks.flatMap(({ CheckID }) => (CheckID.includes('unsynced') ? CheckID : []))
+  }
+
+  async failed(): Promise<void> {
+    const isFailed = async () => (await this.send('GET /v1/health/state/critical')).includes('serfHealth')
+    await this.until('the failure of the host', isFailed)
+  }
+
+  async synced(): Promise<void> {
+    const hasTag = async () => (await this.send('GET /v1/agent/members')).includes('proconsul_us')
+    await this.until('the sync', async () => !(await hasTag()) && (await this.marks()).length === 0)
+  }
+}
+
+function inCluster(script: (dc: Cluster) => Promise<void>, servers = 1): Promise<void> {
+  return runIn(new Cluster(servers), async (dc) => {
+    await dc.until('the host', async () => (await dc.send('GET /v1/health/node/host')).includes('alive'))
+    await dc.register('db', ['primary'])
+    await dc.register('web')
+    await dc.becomes('primary.db', true)
+    await dc.sleep(5000)
+    await script(dc)
+  })
+}
+
+test('a cut agent withdraws what is critical, deregistered or has lost a tag, and nothing else', () =>
+  inCluster(async (dc) => {
+    await dc.register('api')
+    await dc.register('old')
+    const session = { Node: 'host', NodeChecks: ['serfHealth'], ServiceChecks: [{ ID: 'web' }, { ID: 'db' }] }
+    const { ID } = await dc.json<{ ID: string }>('PUT /v1/session/create', session)
+    const heal = dc.cut([dc.host], dc.servers)
+    const changes = [
+      dc.register('db', ['replica']),
+      dc.atHost('PUT /v1/agent/check/fail/api'),
+      dc.atHost('PUT /v1/agent/service/deregister/old'),
+    ]
+    // `db` fails open.
+    await Promise.all([...changes, ...['primary.db', 'api', 'old'].map((name) => dc.becomes(name, false))])
+    await dc.stays({ 'web?': true, 'db?': false, 'api?': false, 'old?': false }, 10_000)
+
+    const send = async (method: string, path: string, body: string) => {
+      const [, status, text] = /^(\d+) ?(.*)$/s.exec(await dc.send(`${method} ${path}`, body))!
+      return { status: Number(status), body: Buffer.from(text!) }
+    }
+    const { Findings } = await runDoctor(send, { now: () => dc.world.now, sleep: (ms) => dc.sleep(ms) })
+    assert.match(Findings.find(({ Check }) => Check === 'unsynced')?.Summary ?? '', /^host cannot sync/)
+
+    await Promise.all([dc.atHost('PUT /v1/agent/check/pass/api'), dc.becomes('api', true)])
+    heal()
+    await dc.becomes('replica.db', true, 45_000)
+    await dc.synced()
+    assert.notEqual(await dc.send(`GET /v1/session/info/${ID}`), '200 []')
+  }))
+
+test('marks survive a change of leader and both kinds of restart during the cut', () =>
+  inCluster(async (dc) => {
+    const heal = dc.cut([dc.host], dc.servers, { port: 8300 })
+    await Promise.all([dc.register('db', ['replica']), dc.becomes('primary.db', false)])
+    const expected = { 'web?': true, 'db?tag=primary': false }
+    await Promise.all([dc.send('POST /v1/operator/raft/transfer-leader'), dc.stays(expected, 3000)])
+    await Promise.all([dc.host.handOver(), dc.stays(expected, 8000)])
+    await Promise.all([dc.host.stop().then(() => dc.host.start()), dc.stays(expected, 8000)])
+    heal()
+    // Despite `EnableTagOverride`, the agent does not adopt the tag that it has lost.
+    await dc.becomes('replica.db', true, 45_000)
+    await dc.synced()
+  }, 3))
+
+test('a restore during the cut does not bring back a tag that the agent lost before it', () =>
+  inCluster(async (dc) => {
+    await dc.register('db', ['primary'], { EnableTagOverride: false })
+    const chunks: Uint8Array[] = []
+    for await (const chunk of (await dc.client.request('/v1/snapshot')).chunks) chunks.push(chunk)
+    await dc.register('db', ['replica'], { EnableTagOverride: false })
+    dc.cut([dc.host], dc.servers, { port: 8300 })
+    await dc.register('new')
+    await dc.until('the report', async () => (await dc.send('GET /v1/agent/members')).includes('proconsul_us'))
+    const restored = await dc.client.request('/v1/snapshot', { method: 'PUT', body: Buffer.concat(chunks) })
+    assert.equal(restored.status, 200)
+    await dc.sleep(3000)
+    await dc.stays({ 'web?': true, 'db?tag=primary': false }, 3000)
+  }))
+
+test('the old primary does not come back after a full partition', () =>
+  inCluster(async (dc) => {
+    const heal = dc.cut(
+      [dc.host],
+      dc.machines.filter((each) => each !== dc.host),
+    )
+    await dc.failed()
+    await dc.register('db', ['replica'])
+    await dc.sleep(5000)
+    heal()
+    await Promise.all([dc.stays({ 'db?tag=primary': false }, 40_000), dc.becomes('web', true, 40_000)])
+    assert.ok(await dc.resolves('replica.db'))
+  }))
+
+test('the old primary does not come back after a reboot, and a quick restart is invisible', () =>
+  inCluster(async (dc) => {
+    await dc.atHost('PUT /v1/agent/check/pass/web')
+    await Promise.all([dc.host.stop().then(() => dc.host.start()), dc.stays({ 'db?': true, 'web?': true }, 5000)])
+    await dc.synced()
+    dc.host.powerOff()
+    await dc.failed()
+    await dc.sleep(30_000)
+    const heal = dc.cut([dc.host], dc.servers, { port: 8300 })
+    await Promise.all([dc.host.start(), dc.stays({ 'db?': false }, 12_000), dc.becomes('web', true, 12_000)])
+    heal()
+    await dc.synced()
+  }))
+
+test('when all agents lose RPC, their instances stay, also those with an alias of another node', () =>
+  inCluster(async (dc) => {
+    await dc.register('aliased', [], { Check: { AliasNode: 'relay' } })
+    await dc.becomes('aliased', true)
+    dc.cut(dc.machines.slice(1), dc.servers, { port: 8300, rejects: true })
+    await Promise.all([dc.register('new'), dc.stays({ 'db?': true, 'web?': true, 'aliased?': true }, 40_000)])
+    assert.match(await dc.send('GET /v1/agent/checks', '', { at: dc.host }), /Failure checking aliased node/)
+    assert.match(await dc.send('GET /v1/agent/members', '', { at: dc.servers[0]! }), /proconsul_us/)
+  }))
+
+test('a tag is withdrawn although the token of its service was deleted', () =>
+  inCluster(async (dc) => {
+    type Token = { AccessorID: string; SecretID: string }
+    const token = await dc.json<Token>('PUT /v1/acl/token', { ServiceIdentities: [{ ServiceName: 'db' }] })
+    const register = (Tags: string[]) =>
+      dc.send('PUT /v1/agent/service/register', { Name: 'db', Tags }, { at: dc.host, token: token.SecretID })
+    assert.equal(await register(['primary']), '200')
+    const heal = dc.cut([dc.host], dc.servers, { port: 8300 })
+    await dc.json(`DELETE /v1/acl/token/${token.AccessorID}`)
+    await Promise.all([register(['replica']), dc.becomes('primary.db', false)])
+    heal()
+    await dc.stays({ 'db?tag=primary': false }, 130_000)
+    await dc.register('db', ['replica'])
+    await dc.becomes('replica.db', true)
+    await dc.synced()
+  }))
