@@ -186,7 +186,11 @@ suite('endpoint permissions', () => {
       Service: { Service: NAME },
       Check: { Name: 'lease', Status: 'passing', ServiceID: NAME, Definition: { TTL: '1h' } },
     })
-    for (const each of [service, { Name: 'other', Check: { TTL: '1h' } }]) {
+    const ConditionalTags = [{ Tag: 'up', TCP: `127.0.0.1:${agent.ports.http}`, Interval: '1h' }]
+    for (const each of [
+      { ...service, ConditionalTags },
+      { Name: 'other', Check: { TTL: '1h' } },
+    ]) {
       await manage('PUT', '/v1/agent/service/register', each)
     }
     await manage('PUT', '/v1/agent/check/register', { Name: NAME, TTL: '1h', ServiceID: NAME })

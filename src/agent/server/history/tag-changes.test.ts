@@ -61,6 +61,9 @@ test('a change that lasts is sent, also by the next leader, and one that is undo
     tag(rig, ...tags)
     await rig.advance(20_000)
   }
+  // The first of these leaders stores its cursor while the change has not lasted yet.
+  await rig.elect()
+  await rig.advance(3000)
   await rig.elect()
   assert.deepEqual(await toldSoon(rig), ['db tag-removed primary'])
 })
