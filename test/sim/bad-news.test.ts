@@ -1,8 +1,9 @@
 /** Whole agents: what an agent that cannot sync knows to be bad leaves discovery, and nothing else does. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { readStatus } from '../../src/cli/doctor/status/status.ts'
 import { Datacenter, runIn } from './agents/datacenter.ts'
-import { runDoctor } from './agents/doctor.ts'
+import { clientOf, runDoctor } from './agents/doctor.ts'
 import type { LinkEffect } from './agents/links.ts'
 import type { Machine } from './agents/machine.ts'
 
@@ -109,6 +110,11 @@ test('a cut agent withdraws what is critical, deregistered or has lost a tag, an
     }
     const { Findings } = await runDoctor(send, { now: () => dc.world.now, sleep: (ms) => dc.sleep(ms) })
     assert.match(Findings.find(({ Check }) => Check === 'unsynced')?.Summary ?? '', /^host cannot sync/)
+
+    assert.match(await dc.send('GET /v1/agent/metrics', '', { at: dc.host }), /agent.unsynced","Value":1/)
+    assert.match(await dc.send('GET /v1/agent/metrics', '', { at: dc.servers[0]! }), /members.unsynced","Value":1/)
+    const status = await readStatus(clientOf(send), true, 0)
+    assert.deepEqual([status.Unsynced, status.Drains], [['host'], []])
 
     await Promise.all([dc.atHost('PUT /v1/agent/check/pass/api'), dc.becomes('api', true)])
     heal()

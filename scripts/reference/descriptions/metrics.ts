@@ -47,7 +47,7 @@ export const FURTHER_METRICS: Descriptions = {
  * By the first pattern that matches. Otherwise a description that starts with "Time" means ms, and any other a count.
  */
 export const UNITS: readonly (readonly [RegExp, string])[] = [
-  [/^agentless\.deregistration_paused$/, '0 or 1'],
+  [/^agentless\.deregistration_paused$|^agent\.unsynced$/, '0 or 1'],
   [/_ns$/, 'ns'],
   [/-ms$/, 'ms'],
   [/[._]expiry$|^backup\.age|^host\.uptime|_seconds/, 'seconds'],

@@ -4,6 +4,8 @@ import { test } from 'node:test'
 import { aRegistration, aService } from '../../../test/support/cluster.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import { SERF_HEALTH } from '../../model/catalog/health.ts'
+import { markId } from '../../model/catalog/unsynced-check.ts'
+import { claims, STARTING, SYNC_TAG, shortHash } from '../../model/cluster/sync-report.ts'
 import type { Command } from '../../model/command.ts'
 import type { MemberEventKind, SerfMember } from '../gossip/roster.ts'
 import { memoryRows } from '../store/engine/memory.ts'
@@ -237,4 +239,72 @@ test('an event reads as much among many nodes as among few', () => {
     return server.lookups
   })
   assert.equal(many, few)
+})
+
+/** The agent `a` has synced `web` long ago. */
+function withAgent() {
+  const server = new Server()
+  const announce = (text: string | undefined, event: MemberEventKind = 'update') => {
+    const input = server.gossip(event, 'a')
+    Object.assign(server.members.get('a')!.tags, { id: ID }, text !== undefined && { [SYNC_TAG]: text })
+    server.send(input)
+  }
+  const marksAt = (time: number) => {
+    server.runTo(time)
+    return server.store.read((txn) => [...txn.prefix('checks', checkKey('a', '_'))].map(({ CheckID }) => CheckID))
+  }
+  announce(undefined, 'join')
+  server.sync('a')
+  server.runTo(20_000)
+  return { server, announce, marksAt }
+}
+
+const MARK = markId('failing', 'web')
+const WEB_FAILS = `1:0:${shortHash(claims.notCritical('web'))}:0:`
+
+test('a mark goes with the report, as when its agent is rolled back', () => {
+  const { announce, marksAt } = withAgent()
+  for (const [step, text] of [undefined, '2:of a later version'].entries()) {
+    announce(WEB_FAILS)
+    assert.deepEqual(marksAt(21_000 + 2000 * step), [MARK])
+    announce(text)
+    assert.deepEqual(marksAt(22_000 + 2000 * step), [])
+  }
+})
+
+test('an old report does not undo a later sync, unless it stands for long', () => {
+  const { server, announce, marksAt } = withAgent()
+  announce(WEB_FAILS)
+  server.apply({ type: 'Deregister', body: { Datacenter: 'dc1', Node: 'a', ServiceID: '', CheckID: MARK, Token: '' } })
+  assert.deepEqual([marksAt(34_000), marksAt(35_000)], [[], [MARK]])
+})
+
+test('a report that was on its way during a sync marks nothing', () => {
+  const { server, announce, marksAt } = withAgent()
+  const Service = aService({ ID: 'web', Service: 'web', Port: 81 })
+  server.register('a', { ID, NodeMeta: AGENT_META, SkipNodeUpdate: true, Service })
+  announce(WEB_FAILS)
+  assert.deepEqual(marksAt(21_500), [])
+  announce(undefined)
+  assert.deepEqual(marksAt(90_000), [])
+})
+
+test('a node that returns before its first sync gets its marks before it passes', () => {
+  const { server, announce, marksAt } = withAgent()
+  announce(STARTING)
+  assert.deepEqual(marksAt(21_000), [])
+  announce(undefined, 'failed')
+  announce(STARTING, 'join')
+  assert.deepEqual(marksAt(22_000), [MARK])
+  const mark = server.store.read((txn) => txn.get('checks', checkKey('a', MARK)))!
+  assert.equal(server.serfHealth('a')!.Status, 'passing')
+  assert.ok(mark.ModifyIndex < server.serfHealth('a')!.ModifyIndex)
+})
+
+test('a forged report that refutes everything leaves the node and the service consul alone', () => {
+  const { server, announce, marksAt } = withAgent()
+  server.register('a', { ID, Service: aService({ ID: 'consul', Service: 'consul' }) })
+  announce('1:0::9:AAAA')
+  assert.deepEqual(marksAt(21_000), [markId('withdrawn', 'web')])
+  assert.equal(server.serfHealth('a')!.Status, 'passing')
 })

@@ -160,6 +160,8 @@ export function describeEffect(effect: Exclude<LocalEffect, { kind: 'store' }>):
     }
     case 'retagged':
       return `retagged ${effect.id}`
+    case 'announce':
+      return `announce ${effect.text}`
     case 'done':
       return `done ${effect.ticket}`
     case 'answer':

@@ -33,8 +33,6 @@ export interface Claims {
 }
 
 export interface SyncReport {
-  /** Whether the list has any claim. */
-  hasDenials: boolean
   /** The number of instances for which the list had no room. */
   omitted: number
   refutes(claim: string): boolean
@@ -75,7 +73,6 @@ export function decodeSyncReport(text: string | undefined): SyncReport | undefin
   const listed = new Set(list.match(/.{5}/g))
   const isSet = (bit: number) => (DIGITS.indexOf(filter[Math.floor(bit / DIGIT_BITS)]!) >> (bit % DIGIT_BITS)) & 1
   return {
-    hasDenials: listed.size > 0,
     omitted: Number(omitted),
     refutes: (claim) =>
       listed.has(shortHash(claim)) || (filter !== '' && !bitsOf(claim, Number(probes), filter.length).every(isSet)),

@@ -199,7 +199,15 @@ export class GossipPool {
 
   get serf(): Pick<
     Serf,
-    'members' | 'roster' | 'member' | 'coordinate' | 'coordinateOf' | 'stats' | 'isStranded' | 'clusterId'
+    | 'members'
+    | 'roster'
+    | 'member'
+    | 'coordinate'
+    | 'coordinateOf'
+    | 'stats'
+    | 'isStranded'
+    | 'clusterId'
+    | 'syncTagRoom'
   > {
     return this.#serf
   }
