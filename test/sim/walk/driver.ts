@@ -71,6 +71,8 @@ export interface Driver {
   backUp(directory: string): Promise<() => void>
   /** Drops all packets between these addresses and the others. An empty list heals the network. */
   partition(addresses: readonly string[]): void
+  /** Drops the packets between two groups, or only those of one TCP port, until the next `partition`. */
+  cutPartially(some: readonly string[], others: readonly string[], port: number | undefined): void
   /** Call before the first start. @returns a URL that all agents reach, also in a partition */
   serveWebhook(webhook: Webhook): string
 }

@@ -119,6 +119,12 @@ class SimulatedDriver implements Driver {
     if (inside.length > 0)
       faults.add({ from: inside, to: outside, loss: 1 }).add({ from: outside, to: inside, loss: 1 })
   }
+
+  cutPartially(some: readonly string[], others: readonly string[], port: number | undefined): void {
+    const [from, to] = [some.map((ip) => ({ ip })), others.map((ip) => ({ ip }))]
+    const effect = { loss: 1, ...(port !== undefined && { port }) }
+    this.#links.faults.add({ from, to, ...effect }).add({ from: to, to: from, ...effect })
+  }
 }
 
 class SimulatedAgent implements AgentProcess {

@@ -8,6 +8,7 @@ export class Network {
   readonly #addresses = new Set<string>()
   readonly #poweredOff = new Set<string>()
   #cut: readonly string[] = []
+  #partialRules: string[] = []
   readonly within: Namespaces['within'] = this.#namespaces.within
 
   powerOn(address: string): void {
@@ -23,6 +24,17 @@ export class Network {
 
   partition(addresses: readonly string[]): void {
     this.#cut = addresses
+    this.#partialRules = []
+    this.#writeRules()
+  }
+
+  cutPartially(some: readonly string[], others: readonly string[], port: number | undefined): void {
+    const [near, far] = [some.join(', '), others.join(', ')]
+    const only = (side: string) => (port === undefined ? '' : `tcp ${side} ${port} `)
+    this.#partialRules = [
+      `ip saddr { ${near} } ip daddr { ${far} } ${only('dport')}drop`,
+      `ip saddr { ${far} } ip daddr { ${near} } ${only('sport')}drop`,
+    ]
     this.#writeRules()
   }
 
@@ -40,7 +52,7 @@ export class Network {
       'add table bridge walk',
       'add chain bridge walk cuts { type filter hook forward priority 0; }',
       'flush chain bridge walk cuts',
-      ...rules.map((rule) => `add rule bridge walk cuts ${rule}`),
+      ...[...rules, ...this.#partialRules].map((rule) => `add rule bridge walk cuts ${rule}`),
     ]
     execFileSync('nft', [commands.join('; ')])
   }

@@ -114,6 +114,10 @@ class ProcessDriver implements Driver {
     if (!this.#isClosed) this.#links.partition(addresses)
   }
 
+  cutPartially(some: readonly string[], others: readonly string[], port: number | undefined): void {
+    if (!this.#isClosed) this.#links.cutPartially(some, others, port)
+  }
+
   serveWebhook(webhook: Webhook): string {
     const bridge = `${this.network}.254`
     this.#receiver.listen(WEBHOOK_PORT, bridge).on('request', async (request, response) => {

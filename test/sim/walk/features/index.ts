@@ -10,6 +10,7 @@ import { KV_HISTORY } from './kv-history.ts'
 import { LEASES } from './leases.ts'
 import { NEIGHBOUR } from './neighbour.ts'
 import { NOTIFICATIONS } from './notifications.ts'
+import { ROLES_FEATURE } from './roles.ts'
 import { SECOND_DATACENTER } from './second-datacenter.ts'
 import { DEFAULT_DENY, ENCRYPTION } from './security.ts'
 import { startingOn } from './versions.ts'
@@ -28,6 +29,7 @@ export const FEATURES: Record<string, Feature> = {
   consul: startingOn('consul', /s3|c[23]/),
   neighbour: NEIGHBOUR,
   notifications: NOTIFICATIONS,
+  roles: ROLES_FEATURE,
 }
 
 export function featuresOf({ features }: Pick<Plan, 'features'>): Feature[] {
