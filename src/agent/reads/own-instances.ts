@@ -4,7 +4,7 @@
  */
 import { NANOS_PER_MS, type Nanos } from '../../base/text/units.ts'
 import { OwnRows, type OwnRule } from '../../core/live/own-rows.ts'
-import type { OwnState } from '../../core/local/own-state.ts'
+import type { OwnState } from '../../model/catalog/own-state.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import type { OwnInstances, ReplySource } from '../../serve/own-instances.ts'
 import { type ReadArgs, type Result, tagsOf } from './last-known/queries.ts'

@@ -16,9 +16,9 @@ import {
   type LocalServiceRegistration,
   persistedServices,
 } from '../../core/local/local.ts'
-import type { OwnState } from '../../core/local/own-state.ts'
 import { serviceUse } from '../../core/methods/feature-uses.ts'
 import { withMirrors } from '../../model/catalog/drain-mirrors.ts'
+import type { OwnState } from '../../model/catalog/own-state.ts'
 import { ConsulError, kindOf } from '../../model/errors.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import type { Self } from '../../serve/backend.ts'

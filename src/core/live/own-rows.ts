@@ -6,9 +6,9 @@ import { fold } from '../../base/text/text.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
+import type { OwnState } from '../../model/catalog/own-state.ts'
 import { isHealthy } from '../../model/catalog/selection.ts'
 import type { ServiceNode } from '../../model/catalog/service.ts'
-import type { OwnState } from '../local/own-state.ts'
 
 /** What a read asks for, and how far its result can be trusted. */
 export interface OwnRule {
