@@ -51,16 +51,8 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const agent = withPorts(deps, pools.ports)
   const { config } = agent
   const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL, pools.cluster), host), stop)
-  const routing = {
-    host,
-    pools,
-    area: 'lan',
-    datacenter,
-    holdMs: config.rpcHoldTimeout,
-    pool,
-    log: log.named('manager'),
-  } as const
-  const router = disposables.adopt(runRouter(routing), stop)
+  const routing = { host, pools, datacenter, holdMs: config.rpcHoldTimeout, pool, log: log.named('manager') }
+  const router = disposables.adopt(runRouter({ ...routing, area: 'lan' }), stop)
   disposables.adopt(watchMemory({ host, config, onReload, isServer: false, log }), stop)
   disposables.defer(limitHeapGrowth(host))
   disposables.defer(releaseUnusedMemory({ host }))
