@@ -7,7 +7,10 @@ import { anchor, byName, code, codes, escaped, grouped, type Page, page, table }
 /** A metric is listed under the first subject that matches. */
 const SUBJECTS = (
   [
-    ['Cluster health', /^(autopilot|server|members|backup|cluster|replica|exception|limit|admission|version)\b/],
+    [
+      'Cluster health',
+      /^(autopilot|server|members|agent\.unsynced|backup|cluster|replica|exception|limit|admission|version)\b/,
+    ],
     [
       'Service health',
       /^(catalog\.service(s|\.node\.healthy)|health\.(omitted|\w+\.(instances|status))|service\.\w+)$/,

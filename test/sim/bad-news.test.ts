@@ -1,7 +1,7 @@
 /** Whole agents: what an agent that cannot sync knows to be bad leaves discovery, and nothing else does. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readStatus } from '../../src/cli/doctor/status/status.ts'
+import { readUnsynced } from '../../src/cli/doctor/status/unsynced.ts'
 import { Datacenter, runIn } from './agents/datacenter.ts'
 import { clientOf, runDoctor } from './agents/doctor.ts'
 import type { LinkEffect } from './agents/links.ts'
@@ -113,8 +113,7 @@ test('a cut agent withdraws what is critical, deregistered or has lost a tag, an
 
     assert.match(await dc.send('GET /v1/agent/metrics', '', { at: dc.host }), /agent.unsynced","Value":1/)
     assert.match(await dc.send('GET /v1/agent/metrics', '', { at: dc.servers[0]! }), /members.unsynced","Value":1/)
-    const status = await readStatus(clientOf(send), true, 0)
-    assert.deepEqual([status.Unsynced, status.Drains], [['host'], []])
+    assert.deepEqual(await readUnsynced(clientOf(send), {}), ['host'])
 
     await Promise.all([dc.atHost('PUT /v1/agent/check/pass/api'), dc.becomes('api', true)])
     heal()

@@ -17,7 +17,7 @@ import { encodeSyncReport } from '../../model/cluster/sync-report.ts'
 import type { Answers } from './answers.ts'
 import { earliest } from './checks.ts'
 import { Promises } from './claims.ts'
-import type { LocalContext } from './messages.ts'
+import type { LocalContext, NewsChannel } from './messages.ts'
 import type { LocalState } from './state.ts'
 
 /** The instances are assessed at most this often. */
@@ -32,16 +32,6 @@ const CROWD_MEMBERS = 64
 const BROADCAST_MS: Millis = 500
 /** The random delays of all agents let ten times as many report in each such period as in the one before. */
 const DECADE_MS = { news: 1_000, idle: 5_000 }
-
-/** What the core knows of gossip. */
-export interface NewsChannel {
-  /** The tag with which the agent has started. */
-  initial: string | undefined
-  /** The length that the tag may have. */
-  room(): number
-  /** The number of live members, and of those that say that they cannot sync. */
-  members(): { alive: number; unsynced: number }
-}
 
 interface Pending {
   text: string

@@ -12,7 +12,6 @@ import type { CentralConfigRequest, CentralDefaults } from '../../model/config-e
 import type { ErrorCode, ErrorKind } from '../../model/errors.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
-import type { NewsChannel } from './bad-news.ts'
 import type { LocalHandover } from './handover-format.ts'
 
 /** The agent's token, and the fallback tokens for services and checks that have none. */
@@ -22,6 +21,16 @@ export interface LocalTokens {
   user(): string
   /** The token for services and checks from configuration files. */
   configured(): string
+}
+
+/** What the core knows of gossip (bad-news.ts). */
+export interface NewsChannel {
+  /** The tag with which the agent has started. */
+  initial: string | undefined
+  /** The length that the tag may have. */
+  room(): number
+  /** The number of live members, and of those that say that they cannot sync. */
+  members(): { alive: number; unsynced: number }
 }
 
 /** This node's identity in the catalog, and the settings of the local core. */

@@ -1,6 +1,6 @@
 /** Carries the reports of an agent that cannot sync (core/local/bad-news.ts) in the LAN's tags. */
 import type { CarryOver } from '../../../base/carry-over.ts'
-import type { NewsChannel } from '../../../core/local/bad-news.ts'
+import type { NewsChannel } from '../../../core/local/messages.ts'
 import { cannotSync, STARTING } from '../../../model/cluster/sync-report.ts'
 import type { GossipPool } from './gossip.ts'
 import type { PoolSubscriptions } from './pool-events.ts'
