@@ -23,13 +23,14 @@ preserve() {
   if has_systemd && [ -e $saved_command ]; then hold_service "$1"; fi
 }
 
-# Copies the regular files among the arguments below the directory $1.
+# Copies the regular files among the arguments below the directory $1. cp 9.1 looks for their parents in the working
+# directory, which is the operator's when apt runs `config`.
 save_files() {
   tree=$1
   shift
   mkdir -p "$tree"
   for file; do
-    if [ -f "$file" ] && [ ! -L "$file" ]; then cp -a --parents "$file" "$tree"; fi
+    if [ -f "$file" ] && [ ! -L "$file" ]; then (cd / && cp -a --parents "$file" "$tree"); fi
   done
 }
 

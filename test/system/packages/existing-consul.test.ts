@@ -9,7 +9,7 @@ import { assertConsulServes, FILES, lacking, MAIN_PID, SERVER, setUpOf, writeKey
 import { DEBIAN_PACKAGE, HASHICORP_PACKAGE, LAYOUTS, type Layout, PACKAGE_FILE, PUPPET } from './layouts/index.ts'
 import { bootSystemd, systemdUnavailable } from './systemd-machine.ts'
 
-const APT = 'DEBIAN_FRONTEND=noninteractive apt-get --yes'
+const APT = 'env -C /root DEBIAN_FRONTEND=noninteractive apt-get --yes'
 const INSTALL = `${APT} install /srv/1.deb`
 const UPGRADE = `${APT} install /srv/2.deb`
 const UNIT = '/usr/lib/systemd/system/consul.service'

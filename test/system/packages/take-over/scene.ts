@@ -11,7 +11,7 @@ export type Role = 'server' | 'client agent'
 export const LOCAL = 'http://127.0.0.1:8500/v1'
 export const PEER = 'http://127.0.0.2:8500/v1'
 export const PACKAGE = '/var/cache/proconsul.deb'
-export const INSTALL = `DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --reinstall ${PACKAGE}`
+export const INSTALL = `env -C /root DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --reinstall ${PACKAGE}`
 
 export const until = (url: string, text: string) => `until curl -s '${url}' | grep -q '${text}'; do sleep 0.1; done`
 export const put = (path: string, body: unknown) => `curl -sSf -X PUT -d '${JSON.stringify(body)}' ${LOCAL}/${path}`
