@@ -90,6 +90,8 @@ export interface AgentSettings {
   /** The node's name, datacenter, role and address. */
   identity: string
   lowestPort: number
+  /** It has ACLs, and does not store the tokens that are set at runtime. */
+  forgetsTokens: boolean
 }
 
 export interface Executable {
@@ -156,8 +158,8 @@ export interface TakeOverRecord {
   plan: Plan
   /** `OldDirectory.changedAt` of the data that was converted. */
   convertedChangeAt: number
-  /** The RPC addresses of the servers at that time. */
-  servers: string[]
+  /** The RPC addresses of the other servers in that data. */
+  otherServers: string[]
   /** The arguments may contain secrets, so only root can read the record. */
   launch: Invocation
 }

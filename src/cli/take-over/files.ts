@@ -145,11 +145,11 @@ export function unsetDataDir(unit: string): void {
   else writeText(settingsFile(unit), rest)
 }
 
-/** Proconsul can start only after the last of these changes, and Consul's server no longer after the second. */
+/** Proconsul can start only after the last of these changes, and Consul's server no longer after the first. */
 export function switchToProconsul(plan: Plan): void {
   const { unit, executable } = plan
-  writeText(settingsFile(unit), withDataDir(settingsOf(unit) ?? '', plan.newDir, plan.isPackagedUnit))
   writeText(dropInFile(unit), plan.dropIn)
+  writeText(settingsFile(unit), withDataDir(settingsOf(unit) ?? '', plan.newDir, plan.isPackagedUnit))
   for (const other of plan.sharingUnits) writeText(pinFile(other), pinText(executable))
   if (exists(stagedExecutable(executable))) renameDurably(stagedExecutable(executable), executable)
   removeDropIn(pinFile(unit))
@@ -172,8 +172,8 @@ export function switchToConsul(plan: Plan): void {
     renameDurably(staged, executable)
     for (const other of plan.sharingUnits) removeDropIn(pinFile(other))
   }
-  removeDropIn(dropInFile(unit))
   unsetDataDir(unit)
+  removeDropIn(dropInFile(unit))
 }
 
 /** What an agent stores of its own, in the same format in both products. */

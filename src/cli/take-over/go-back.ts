@@ -3,11 +3,13 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { splitHostPort } from '../../base/net/host-port.ts'
+import type { Millis } from '../../base/text/units.ts'
 import { fail } from '../command.ts'
 import { wayBack } from './describe.ts'
 import type { TakeOverRecord } from './facts.ts'
 import * as files from './files.ts'
-import { openHealth } from './health.ts'
+import { healthOnceStarted } from './health.ts'
 import { configuredPaths, findLaunch, loadAgentConfig } from './launch.ts'
 import { savedExecutable } from './paths.ts'
 import { readRecord, removeRecord } from './record.ts'
@@ -17,6 +19,9 @@ import { release } from './service.ts'
 import type { Session } from './session.ts'
 import { readService, runProgram } from './systemd.ts'
 import { awaitTurn } from './turn.ts'
+
+const DIAL_MS: Millis = 3_000
+const ignore = () => undefined
 
 /** What a server starts with: nothing, so that it gets the state from the others, or Consul's last data. */
 export type ServerData = 'empty' | 'old'
@@ -33,31 +38,39 @@ export async function goBack(session: Session, name: string, data: ServerData | 
     io.out('The interrupted take-over is undone.')
     return 0
   }
+  // An earlier run may have got as far as starting Consul.
+  const isConsul = productOf(plan.unit) === 'consul'
+  if (plan.isServer && data === undefined && !isConsul) return fail(io, `A server needs -data.\n${wayBack(plan)}`)
   const launch = (await findLaunch(service, undefined)) ?? record.launch
-  const config = loadAgentConfig(launch, session.host)
-  const health = await openHealth(session, config)
+  const health = healthOnceStarted(session, launch)
+  const problem = async () => (await health.get()).problem()
   let staysStopped = false
   try {
-    // An earlier run may have got as far as starting Consul.
-    if (productOf(plan.unit) !== 'consul') {
-      if (plan.isServer && data === undefined) return fail(io, `A server needs -data.\n${wayBack(plan)}`)
+    // A client agent whose API this command cannot use now would seem unhealthy afterwards too.
+    const canAsk = plan.isServer || (await problem().catch(() => false)) !== false
+    if (!isConsul) {
       await checkConsul(record, configuredPaths(launch).configPaths)
-      if (health.servers !== undefined && data === 'old')
-        staysStopped = await checkAllStopped(session, record, health.servers)
-      if (health.servers !== undefined && data === 'empty') await retire(session, record, config, health.servers)
+      if (plan.isServer && data === 'old') {
+        const servers = await health.get().then(({ servers }) => servers, ignore)
+        staysStopped = !(await checkAllStopped(session, record, servers)).isAlone
+      }
+      if (plan.isServer && data === 'empty') {
+        const { servers } = await health.get()
+        if (servers !== undefined) await retire(session, record, loadAgentConfig(launch, session.host), servers)
+      }
       await stopProconsul(session, plan)
       const raft = join(plan.oldDir, 'raft')
       if (plan.isServer && data === 'empty' && existsSync(raft)) io.out(`Moved ${raft} to ${files.moveAside(raft)}`)
     }
     files.switchToConsul(plan)
     if (staysStopped) await release(plan)
-    else await startConsul(session, plan, async () => (session.force ? undefined : health.problem()))
+    else await startConsul(session, plan, async () => (session.force || !canAsk ? undefined : problem()))
     await removeRecord(plan.unit)
   } finally {
     health.close()
   }
   io.out(`${plan.unit} is Consul on ${plan.oldDir} again. Proconsul's data in ${plan.newDir} is kept.`)
-  if (staysStopped) io.out(`Once all servers have gone back, start each: systemctl start ${plan.unit}`)
+  if (staysStopped) io.out(`It is stopped. Once all servers have gone back, start each: systemctl start ${plan.unit}`)
   return 0
 }
 
@@ -65,14 +78,15 @@ async function checkConsul({ plan }: TakeOverRecord, configPaths: readonly strin
   const saved = savedExecutable(plan.executable)
   if (!existsSync(saved)) throw new Error(`Consul's executable is missing: install it as ${saved}`)
   if (!existsSync(plan.oldDir)) throw new Error(`Consul's data directory ${plan.oldDir} is missing`)
+  if (configPaths.length === 0) return
   // Its other errors may be about settings that the unit passes as flags.
   const output = await runProgram(saved, ['validate', ...configPaths], plan.owner).catch(messageOf)
   if (output.includes('invalid config key')) throw new Error(`the configuration has keys that Consul lacks: ${output}`)
 }
 
 /** The addresses of the servers, from the first that responds. */
-async function findServers({ servers: known }: TakeOverRecord, servers: Servers): Promise<[string, string[]] | []> {
-  for (const address of [servers.self, ...known]) {
+async function findServers({ otherServers }: TakeOverRecord, servers: Servers): Promise<[string, string[]] | []> {
+  for (const address of [servers.self, ...otherServers]) {
     const addresses = await servers.addresses(address).catch(() => [])
     if (addresses.length > 0) return [address, addresses]
   }
@@ -81,15 +95,28 @@ async function findServers({ servers: known }: TakeOverRecord, servers: Servers)
 
 /**
  * With its old data, this server would have forgotten votes and writes that the others count on.
- * @returns whether there are other servers
+ * @param servers undefined if the configuration is gone while the unit is stopped
+ * @returns whether the running server has confirmed that it is the only one; servers may have joined since the record
  */
-async function checkAllStopped(session: Session, record: TakeOverRecord, servers: Servers): Promise<boolean> {
-  const [, addresses = record.servers] = await findServers(record, servers)
-  const others = await servers.others(addresses)
-  const running = others.filter(({ isAlive }) => isAlive).map(({ name }) => name)
-  if (running.length > 0 && !session.force)
+async function checkAllStopped(
+  { host, force }: Session,
+  record: TakeOverRecord,
+  servers: Servers | undefined,
+): Promise<{ isAlone: boolean }> {
+  const [, current] = servers === undefined ? [] : await findServers(record, servers)
+  const others = current?.filter((address) => address !== servers?.self) ?? record.otherServers
+  const ifListening = (address: string) =>
+    host.dial(splitHostPort(address), DIAL_MS).then(
+      (conn) => {
+        conn.destroy()
+        return [address]
+      },
+      () => [],
+    )
+  const running = (await Promise.all(others.map(ifListening))).flat()
+  if (running.length > 0 && !force)
     throw new Error(`other servers are running (${running.join(', ')}): stop all servers first, or use -data=empty`)
-  return others.length > 0
+  return { isAlone: current !== undefined && others.length === 0 }
 }
 
 /** Takes the server out of the Raft configuration, so that it comes back as a new one, which has promised nothing. */

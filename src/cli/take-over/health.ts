@@ -3,9 +3,12 @@ import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import type { Consul } from '../../api/index.ts'
 import { joinHostPort, socketPath } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { readKeyPair } from '../../client/credentials.ts'
 import { ANY_IPV4, isWildcard } from '../../host/net/wildcard.ts'
 import { ownApi } from '../agent/own-api.ts'
 import { agentClient } from '../client.ts'
+import type { Invocation } from './facts.ts'
+import { loadAgentConfig } from './launch.ts'
 import { Servers } from './servers.ts'
 import type { Session } from './session.ts'
 
@@ -35,14 +38,29 @@ export async function openHealth(session: Session, config: RuntimeConfig): Promi
   }
 }
 
-/** The environment may name another agent, so only flags take precedence over the agent's configuration. */
+/** A unit may write the configuration as it starts, so that is loaded when the agent is first asked. */
+export function healthOnceStarted(session: Session, launch: Invocation): { get(): Promise<Health>; close(): void } {
+  let health: Health | undefined
+  return {
+    async get() {
+      health ??= await openHealth(session, loadAgentConfig(launch, session.host))
+      return health
+    },
+    close: () => health?.close(),
+  }
+}
+
+/** The environment may name another agent, so only a flag takes precedence over the configured address. */
 function apiOf({ io, http }: Session, config: RuntimeConfig): Consul {
   if (http['http-addr'] !== undefined) return agentClient(http, io, {})
   const scheme = config.ports.http >= 0 ? 'http' : 'https'
   const [address] = config.addresses[scheme]
   if (address === undefined || config.ports[scheme] < 0) throw new Error('it has no HTTP API')
   const reachable = isWildcard(address) ? (address === ANY_IPV4 ? '127.0.0.1' : '::1') : address
-  const url =
-    socketPath(address) === undefined ? `${scheme}://${joinHostPort(reachable, config.ports[scheme])}` : address
-  return ownApi(url, config, undefined).consul
+  const isSocket = socketPath(address) !== undefined
+  const url = isSocket ? address : `${scheme}://${joinHostPort(reachable, config.ports[scheme])}`
+  const certFile = http['client-cert'] || io.env.CONSUL_CLIENT_CERT
+  const keyFile = http['client-key'] || io.env.CONSUL_CLIENT_KEY
+  const options = certFile && keyFile ? readKeyPair(certFile, keyFile) : config.tls.https.options
+  return ownApi(url, { ports: config.ports, tls: { https: { options } } }, undefined).consul
 }

@@ -97,9 +97,11 @@ function settingsOf({
   datacenter,
   advertiseAddr,
   ports,
+  acl,
 }: RuntimeConfig): AgentSettings {
   return {
     isServer: server,
+    forgetsTokens: acl.enabled && !acl.tokenPersistence,
     dataDir: dev ? '' : dataDir,
     identity: `the ${server ? 'server' : 'client agent'} ${nodeName} of ${datacenter} at ${advertiseAddr}`,
     lowestPort: Object.values(ports).reduce((lowest, port) => (port > 0 && port < lowest ? port : lowest), Infinity),

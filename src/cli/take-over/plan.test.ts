@@ -4,7 +4,13 @@ import type { Facts, Phase, Plan, RunningAgent } from './facts.ts'
 import { awaitsTakeOver, decide } from './plan.ts'
 import { untilSlot } from './turn.ts'
 
-const CONFIG = { isServer: true, dataDir: '/opt/consul', identity: 'the server s1', lowestPort: 8300 }
+const CONFIG = {
+  isServer: true,
+  dataDir: '/opt/consul',
+  identity: 'the server s1',
+  lowestPort: 8300,
+  forgetsTokens: false,
+}
 const INVOCATION = { args: ['-config-dir=/etc/consul.d'], env: { INVOCATION_ID: '1' }, workingDirectory: '/' }
 const OWNER = { uid: 998, gid: 998 }
 const CONSUL: RunningAgent = {
@@ -133,7 +139,8 @@ suite('data is converted again only if Consul has run since', () => {
       const facts = factsWith()
       facts.agents = product === undefined ? [] : [{ ...CONSUL, product }]
       if (phase === undefined) facts.settingsChangedAt = convertedAt
-      else facts.record = { phase, plan: planOf(), convertedChangeAt: convertedAt, servers: [], launch: INVOCATION }
+      else
+        facts.record = { phase, plan: planOf(), convertedChangeAt: convertedAt, otherServers: [], launch: INVOCATION }
       assert.equal(decide(facts).kind, expected)
       assert.equal(awaitsTakeOver(facts), expected === 'take-over' || expected === 'clean-up')
     })

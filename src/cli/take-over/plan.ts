@@ -182,6 +182,9 @@ function warningsFor(subject: Subject): Obstacles {
   const { launch, executable, oldDir, newDir } = subject
   const isReplaced = executable?.proconsulVersion === undefined
   return [
+    subject.config.forgetsTokens &&
+      ownAgent(subject) !== undefined &&
+      'without acl.enable_token_persistence, tokens from "consul acl set-agent-token" are lost, as in any restart. If you have set any, put them into the configuration first',
     oldDir.device !== newDir.device &&
       `${newDir.path} is on another file system than ${oldDir.path}. To keep the data on its volume, give the arguments ${oldDir.path} ${oldDir.path}/proconsul`,
     isReplaced &&

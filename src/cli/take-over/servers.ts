@@ -17,6 +17,9 @@ import type { Args, Method, Reply } from '../../model/rpc.ts'
 const READ_TIMEOUT_MS: Millis = 2_000
 const WRITE_TIMEOUT_MS: Millis = 15_000
 
+const CATCHING_UP = 'it is catching up with the leader'
+const NOT_VOTING = 'it is not a voter yet'
+
 export class Servers {
   /** The RPC address of this machine's server. */
   readonly self: string
@@ -84,9 +87,19 @@ export class Servers {
     const stats = await this.stats()
     if (stats.DiskError) return `it cannot write its log: ${stats.DiskError}`
     if (stats.Condition?.KnownLeader === false) return 'it knows no leader'
-    if (!isCurrent(stats) || stats.LastIndex === 0) return 'it is catching up with the leader'
-    const isNonVoter = stats.Condition ? stats.NonVoter : (await this.#nonVoters()).includes(this.self)
-    return isNonVoter ? 'it is not a voter yet' : undefined
+    if (!isCurrent(stats)) return CATCHING_UP
+    if (stats.Condition === undefined) return this.#problemOfConsul(stats)
+    return stats.NonVoter ? NOT_VOTING : undefined
+  }
+
+  /** Consul knows neither how far it trails, nor, before it has the log, that it does not vote. The leader does. */
+  async #problemOfConsul(stats: ServerStats): Promise<string | undefined> {
+    const leader = await this.#call(this.self, 'Status.Leader', {})
+    if (leader === '') return 'it knows no leader'
+    if (!isCurrent(stats, (await this.stats(leader)).LastIndex)) return CATCHING_UP
+    if (leader === this.self) return undefined
+    const { Servers: peers } = await this.#call(leader, 'Operator.RaftGetConfiguration', this.#credentials)
+    return peers?.some(({ Address, Voter }) => Address === this.self && Voter) ? undefined : NOT_VOTING
   }
 
   /** Whether so many servers are down that there can be no leader. */

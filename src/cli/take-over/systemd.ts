@@ -1,7 +1,9 @@
 /** Reads and controls a systemd service. Without a running systemd, it reads the unit's files as systemd would. */
-import { execFile } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, realpathSync } from 'node:fs'
 import { join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import { attempt } from '../../base/attempt.ts'
 import { systemErrorMessage } from '../../base/errno.ts'
 import type { Millis } from '../../base/text/units.ts'
@@ -18,20 +20,18 @@ export const isSystemdRunning = () => existsSync('/run/systemd/system')
  * @param user for a program, or files, that the agent's user can change: as root, that would be a way to root
  * @returns its standard output
  */
-export function runProgram(program: string, args: readonly string[], user?: Owner): Promise<string> {
+export async function runProgram(program: string, args: readonly string[], user?: Owner): Promise<string> {
   const asUser = user && { ...user, cwd: '/', env: { PATH: process.env.PATH } }
-  return new Promise((resolve, reject) => {
-    execFile(
-      program,
-      args,
-      { timeout: PROGRAM_TIMEOUT_MS, killSignal: 'SIGKILL', ...asUser },
-      (error, stdout, stderr) => {
-        if (error === null) return resolve(stdout)
-        const reason = typeof error.code === 'string' ? systemErrorMessage(error) : `${stdout}${stderr}`.trim()
-        reject(new Error(`${[program, ...args].join(' ')} failed: ${reason || error.signal || `status ${error.code}`}`))
-      },
-    )
+  // In its own process group, it does not get the Ctrl-C that makes this command undo its work.
+  const options = { detached: true, timeout: PROGRAM_TIMEOUT_MS, killSignal: 'SIGKILL', ...asUser } as const
+  const child = spawn(program, args, { ...options, stdio: ['ignore', 'pipe', 'pipe'] })
+  const failure = (reason: string) => new Error(`${[program, ...args].join(' ')} failed: ${reason}`)
+  const exited = once(child, 'exit').catch((error: unknown) => {
+    throw failure(systemErrorMessage(error))
   })
+  const [[code, signal], stdout, stderr] = await Promise.all([exited, text(child.stdout), text(child.stderr)])
+  if (code !== 0) throw failure(`${stdout}${stderr}`.trim() || signal || `status ${code}`)
+  return stdout
 }
 
 export const systemctl = (...args: string[]) => runProgram('systemctl', args)
@@ -75,7 +75,6 @@ async function loadedUnit(name: string): Promise<UnitState> {
   const names = ['Id', 'LoadState', 'UnitFileState', 'MainPID', 'BoundBy', 'FragmentPath', 'DropInPaths']
   const [found, { Version = '' }] = await Promise.all([propertiesOf(name, names), propertiesOf(undefined, ['Version'])])
   const list = (key: string) => (found[key] ?? '').split(' ').filter((word) => word !== '')
-  const bound = await Promise.all(list('BoundBy').map(async (unit) => ((await isActive(unit)) ? [unit] : [])))
   return {
     unit: found.Id || name,
     systemdVersion: Number(/\d+/.exec(Version)?.[0] ?? 1),
@@ -83,9 +82,22 @@ async function loadedUnit(name: string): Promise<UnitState> {
     // Only such a unit can be enabled.
     isEnabled: found.UnitFileState !== 'disabled',
     mainPid: Number(found.MainPID ?? 0),
-    boundUnits: bound.flat(),
+    boundUnits: await withDependents(list('BoundBy')),
     paths: [...list('FragmentPath'), ...list('DropInPaths')],
   }
+}
+
+/** Of these units and all that stop with them, those that run. */
+async function withDependents(units: readonly string[]): Promise<string[]> {
+  const candidates = new Set(units)
+  const running: string[] = []
+  for (const unit of candidates) {
+    if (!(await isActive(unit))) continue
+    running.push(unit)
+    const dependents = Object.values(await propertiesOf(unit, ['BoundBy', 'RequiredBy', 'ConsistsOf']))
+    for (const name of dependents.join(' ').match(/\S+/g) ?? []) candidates.add(name)
+  }
+  return running
 }
 
 function unitOnDisk(unit: string): UnitState {

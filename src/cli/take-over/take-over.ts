@@ -13,7 +13,7 @@ import { progressLines } from '../migrate/data.ts'
 import { describePlan, wayBack } from './describe.ts'
 import type { Facts, Launch, Plan, Request, TakeOverRecord } from './facts.ts'
 import * as files from './files.ts'
-import { type Health, openHealth } from './health.ts'
+import { type Health, healthOnceStarted, openHealth } from './health.ts'
 import { inspect, inspectOldDir } from './inspect.ts'
 import { loadAgentConfig } from './launch.ts'
 import { stagedExecutable } from './paths.ts'
@@ -78,7 +78,7 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
     const { args, env, workingDirectory } = facts.launch
     const launch = { args, workingDirectory, env: { CONSUL_INTRO_TOKEN: env.CONSUL_INTRO_TOKEN ?? '' } }
     await prepare(session, plan)
-    record = { phase: 'preparing', plan, servers, launch, convertedChangeAt: 0 }
+    record = { phase: 'preparing', plan, otherServers: [], launch, convertedChangeAt: 0 }
     await writeRecord(record)
     await saveUnit(plan.unit, facts.service.text)
     files.stageProconsul(plan)
@@ -88,8 +88,8 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
     signal.throwIfAborted()
     await kill(plan)
     if (plan.consulPid !== undefined) io.out('Stopped Consul.')
-    await convert(session, plan)
-    record = { ...record, convertedChangeAt: inspectOldDir(plan.oldDir).changedAt }
+    const otherServers = (await convert(session, plan)).filter((address) => address !== health.servers?.self)
+    record = { ...record, otherServers, convertedChangeAt: inspectOldDir(plan.oldDir).changedAt }
     await writeRecord({ ...record, phase: 'switched' })
   } catch (error) {
     const reason = signal.aborted ? 'it was interrupted' : messageOf(error)
@@ -121,7 +121,8 @@ async function checkConsul(session: Session, plan: Plan, health: Health, isDryRu
     if (obstacle !== undefined) throw new Error(obstacle)
     return addresses
   } catch (error) {
-    const hint = servers === undefined ? 'If its API needs other settings, pass -http-addr and the TLS flags. ' : ''
+    const hint =
+      servers === undefined ? 'If its API needs other settings, pass -client-cert and -client-key, or -http-addr. ' : ''
     if (!force) throw new Error(`Consul is not ready: ${messageOf(error)}. ${hint}To go on anyway, pass -force`)
     io.err(`Warning: Consul is not ready: ${messageOf(error)}`)
     return []
@@ -162,13 +163,15 @@ async function prepare({ io }: Session, plan: Plan): Promise<void> {
   files.makeDataDir(previous, plan.owner)
 }
 
-async function convert({ io, host, signal }: Session, { oldDir: from, newDir: to }: Plan): Promise<void> {
+/** @returns the addresses of the servers in the data */
+async function convert({ io, host, signal }: Session, { oldDir: from, newDir: to }: Plan): Promise<string[]> {
   const progress = progressLines(io.out, () => performance.now())
   const nested = dirname(to) === from
-  const { registrations } = await migrateDataDir({ from, to, nested, progress, signal, log: host.log })
+  const { registrations, servers } = await migrateDataDir({ from, to, nested, progress, signal, log: host.log })
   for (const { name, why } of registrations.unreadable)
     io.err(`Warning: left out ${name}, which cannot be read: ${why}`)
   io.out(`Converted ${from} into ${to}.`)
+  return servers
 }
 
 /** Can be run again. */
@@ -199,21 +202,22 @@ async function enable({ io }: Session, { unit }: Plan): Promise<void> {
   await systemctl('enable', '--quiet', unit).catch((error: unknown) => io.err(`Warning: ${messageOf(error)}`))
 }
 
-async function awaitProconsul(session: Session, { plan, launch, servers }: TakeOverRecord): Promise<void> {
-  const health = await openHealth(session, loadAgentConfig(launch, session.host))
+async function awaitProconsul(session: Session, { plan, launch, otherServers }: TakeOverRecord): Promise<void> {
+  const opened = healthOnceStarted(session, launch)
   let lacksQuorum = false
   async function problem(): Promise<string | undefined> {
     // With -force, a client agent may have no API that this command can reach, or no servers.
     if (session.force && !plan.isServer) return undefined
+    const health = await opened.get()
     const found = await health.problem()
     // If all servers were stopped for the migration, the first ones cannot have a leader.
     const mayLackQuorum = found !== undefined && (plan.consulPid === undefined || session.force)
     lacksQuorum = mayLackQuorum && (await health.servers?.lackQuorum()) === true
     return lacksQuorum ? undefined : found
   }
-  const settleMs = servers.length > 1 ? SERVER_SETTLE_MS : SETTLE_MS
+  const settleMs = otherServers.length > 0 ? SERVER_SETTLE_MS : SETTLE_MS
   const expected = { product: 'proconsul', dataDir: realpathSync(plan.newDir), problem, settleMs } as const
-  await awaitHealthy(session, plan.unit, expected).finally(health.close)
+  await awaitHealthy(session, plan.unit, expected).finally(opened.close)
   if (lacksQuorum) session.io.err('Warning: there is no leader until a majority of the servers runs.')
 }
 

@@ -104,12 +104,16 @@ export function withoutDataDir(settings: string): string {
     .replaceAll(/^PROCONSUL_ARGS=$\n?/gm, '')
 }
 
-/** @param isPackagedUnit that unit passes `PROCONSUL_ARGS` to the agent, which earlier releases understand too */
+/**
+ * The packaged unit passes `PROCONSUL_ARGS` to the agent. Any other needs the variable, but is replaced by the packaged
+ * one in a downgrade to 0.5.0, which knows only the flag.
+ */
 export function withDataDir(settings: string, dataDir: string, isPackagedUnit: boolean): string {
   const rest = withoutDataDir(settings)
-  const asFlag = isPackagedUnit && !/^PROCONSUL_ARGS=/m.test(rest) && /^[\w/.-]+$/.test(dataDir)
-  const line = asFlag
-    ? `PROCONSUL_ARGS=-data-dir=${dataDir}`
-    : `${DATA_DIR_VARIABLE}="${dataDir.replaceAll(/["\\`$]/g, '\\$&')}"`
-  return `${rest}${rest === '' || rest.endsWith('\n') ? '' : '\n'}${line}\n`
+  const asFlag = !/^PROCONSUL_ARGS=/m.test(rest) && /^[\w/.-]+$/.test(dataDir)
+  return lines(
+    rest !== '' && rest.replace(/\n$/, ''),
+    asFlag && `PROCONSUL_ARGS=-data-dir=${dataDir}`,
+    !(asFlag && isPackagedUnit) && `${DATA_DIR_VARIABLE}="${dataDir.replaceAll(/["\\`$]/g, '\\$&')}"`,
+  )
 }

@@ -5,7 +5,7 @@
 import { basename, dirname, resolve, sep } from 'node:path'
 import type { Log } from '../../../base/logging/log.ts'
 import type { Index } from '../../../base/text/units.ts'
-import type { Entry } from '../../../core/raft/messages.ts'
+import type { Configuration, Entry } from '../../../core/raft/messages.ts'
 import {
   type ConsulData,
   type ConsulLog,
@@ -15,6 +15,7 @@ import {
 import { DiskError } from '../../../host/disk/error.ts'
 import { makeData, type NewData } from '../../../host/disk/new-data.ts'
 import { encodeMeta } from '../../../wire/archive/snapshot-meta.ts'
+import { decodeConfiguration } from '../../../wire/raft/log.ts'
 import { type Registrations, readRegistrations } from './registrations.ts'
 
 /** Files that have the same format in Consul and Proconsul, and are copied unchanged. */
@@ -60,6 +61,8 @@ export interface MigrateOptions {
 export interface MigrationResult {
   /** Undefined for a client agent. */
   state: { last: Index; snapshot: Index; entries: number } | undefined
+  /** The RPC addresses in the latest Raft configuration. */
+  servers: string[]
   registrations: Pick<Registrations, 'counts' | 'unreadable'>
   /** The files that were copied unchanged. */
   files: string[]
@@ -79,7 +82,11 @@ export async function migrateDataDir(options: MigrateOptions): Promise<Migration
   try {
     const target = await makeData(to, old.owner, log)
     try {
-      const state = await migrateState({ old, source, fresh: target, progress, signal })
+      let servers: string[] = []
+      const onConfiguration = (found: Configuration) => {
+        servers = found.servers.map(({ address }) => address)
+      }
+      const state = await migrateState({ old, source, fresh: target, progress, signal, onConfiguration })
       const files: string[] = []
       for (const name of FILES) {
         const bytes = await old.read(name)
@@ -93,7 +100,7 @@ export async function migrateDataDir(options: MigrateOptions): Promise<Migration
       signal.throwIfAborted()
       await target.finish()
       const left = old.names.filter((name) => !KNOWN.has(name)).sort()
-      return { state, files, registrations: { counts, unreadable }, left }
+      return { state, servers, files, registrations: { counts, unreadable }, left }
     } catch (error) {
       await target.discard()
       throw error
@@ -107,6 +114,8 @@ interface StateDeps extends Pick<MigrateOptions, 'progress' | 'signal'> {
   old: ConsulData
   source: ConsulLog | undefined
   fresh: NewData
+  /** Called for each Raft configuration, the latest last. */
+  onConfiguration(configuration: Configuration): void
 }
 
 async function migrateState({
@@ -115,6 +124,7 @@ async function migrateState({
   fresh: target,
   progress,
   signal,
+  onConfiguration,
 }: StateDeps): Promise<MigrationResult['state']> {
   const [snapshot] = await old.snapshots()
   if (source === undefined) {
@@ -131,6 +141,7 @@ async function migrateState({
     throw new DiskError('corrupt', `${begins}, and ${why}: the entries in between are missing`)
   }
   if (snapshot !== undefined) await migrateSnapshot(snapshot, target, progress, signal)
+  if (snapshot !== undefined) onConfiguration(snapshot.meta.configuration)
   const all = last - first + 1
 
   function* entries(): Generator<Entry> {
@@ -138,6 +149,7 @@ async function migrateState({
     if (all === 0) return
     for (const entry of source!.entries()) {
       signal.throwIfAborted()
+      if (entry.type === 'configuration' && entry.index > covered) onConfiguration(decodeConfiguration(entry.data))
       yield entry
       progress({ part: 'log', done: ++done, all })
     }

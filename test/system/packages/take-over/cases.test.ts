@@ -126,6 +126,8 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     await sh('systemctl stop consul@1 consul@2 consul@3')
     assert.match(await succeeds(`${FROM_ZIP} -unit=consul@1`), /no leader until a majority/)
     for (const n of [2, 3]) await succeeds(`${FROM_ZIP} -unit=consul@${n}`)
+    await sh('systemctl stop consul@1')
+    assert.match((await run(`${ZIP.executable} migrate go-back -unit=consul@1 -data=old`)).output, /stop all servers/)
   })
 
   test('of a single server follows a script, keeps port 53 and dependent units, and stays on its volume', async (t) => {
@@ -152,7 +154,7 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     await machine.reboot({ crash: true })
     assert.match(await sh('journalctl --sync; journalctl --unit=consul'), /Consul would vote with stale data/)
     assert.match((await run(FROM_ZIP)).output, /already been migrated/)
-    await succeeds('/srv/proconsul migrate go-back -data=old')
+    await succeeds('/srv/proconsul migrate go-back -data=old && systemctl start consul')
     assert.equal(await scene.product(), 'consul')
   })
 

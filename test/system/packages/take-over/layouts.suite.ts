@@ -21,8 +21,8 @@ function stepsOf({ executable }: Layout): [name: string, call: string, path: str
     ['the record', 'rename', '/var/lib/proconsul-take-over/consul.service/record.json.tmp'],
     ['the hold', 'rename', `${HOLD}.proconsul-tmp`],
     ['the conversion', 'rename', '/var/lib/proconsul/node-id.tmp'],
-    ['the settings', 'rename', '/etc/default/proconsul.proconsul-tmp'],
     ['the drop-in', 'rename', `${DROP_INS}/proconsul-take-over.conf.proconsul-tmp`],
+    ['the settings', 'rename', '/etc/default/proconsul.proconsul-tmp'],
     isPinned ? ['the executable', 'unlink', pin] : ['the executable', 'rename', `${executable}.proconsul-new`],
   ]
 }
@@ -42,8 +42,8 @@ async function failEachStep(scene: Scene, layout: Layout, role: Role, rotation: 
     }
     if (mode !== 'signal=KILL and a crash') continue
     await machine.reboot({ crash: true })
-    // Only the last step finds a server's service blocked: Consul may no longer start, and Proconsul cannot yet.
-    if (role !== 'server' || name !== 'the executable') await serves('consul')
+    // After the drop-in, a server's service is blocked: Consul may no longer start, and Proconsul cannot yet.
+    if (role !== 'server' || at <= 4) await serves('consul')
   }
 }
 
@@ -86,6 +86,8 @@ export function layouts(role: Role): void {
         await serves('proconsul')
 
         await succeeds(`consul migrate go-back ${role === 'server' ? '-data=empty' : ''}`)
+        if (role === 'server')
+          assert.equal((await sh(`curl -sSf ${PEER}/operator/raft/configuration`)).match(/"Voter": *true/g)?.length, 3)
         await serves('consul')
         await machine.reboot()
         await serves('consul')
