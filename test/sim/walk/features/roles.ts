@@ -39,8 +39,8 @@ export const ROLES_FEATURE: Feature = {
     walk.repeat(POLL_MS, () => monitor(walk))
   },
   async obstacle(walk, [step]) {
-    // The snapshot has earlier roles, also of agents that no longer run.
-    if (step === 'restore') rolesOf.get(walk)!.clear()
+    // A snapshot has earlier roles, until each agent has synced again.
+    if (step === 'restore' || step === 'recover-servers') rolesOf.get(walk)!.clear()
     return undefined
   },
   steps: {
