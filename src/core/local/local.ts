@@ -136,6 +136,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
     }
     this.#tags.tick(now)
     this.#sync.tick(now)
+    this.#registry.storeSyncedTags()
     this.#answers.tick(now)
     if (this.#sync.isRunning) this.#news.tick(now)
   }

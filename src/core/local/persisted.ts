@@ -21,8 +21,14 @@ const SOURCE = 'remote'
 /**
  * Consul and release 0.5.0 ignore the sources of further tags, and so register only the declared ones.
  * @param service with only its declared tags
+ * @param isRetagged its tags are newer than the catalog's, which `EnableTagOverride` would otherwise adopt
  */
-export function persistedService(service: NodeService, token: string, sources: TagSources = {}): unknown {
+export function persistedService(
+  service: NodeService,
+  token: string,
+  sources: TagSources = {},
+  isRetagged = false,
+): unknown {
   const { conditionalTags = [], tagsFrom } = sources
   const ConditionalTags = conditionalTags.map(({ tag, run }) => ({ Tag: tag, ChkType: run }))
   return {
@@ -32,6 +38,7 @@ export function persistedService(service: NodeService, token: string, sources: T
     LocallyRegisteredAsSidecar: service.LocallyRegisteredAsSidecar,
     ...(ConditionalTags.length > 0 && { ConditionalTags }),
     ...(tagsFrom !== undefined && { TagsFrom: tagsFrom }),
+    ...(isRetagged && { Retagged: true }),
   }
 }
 
@@ -56,14 +63,16 @@ export function persistedState(id: string, status: string, output: string, expir
   return { CheckID: id, Status: status, Output: output, Expires: Math.floor(expires / 1000) }
 }
 
-export function readService(raw: unknown): ({ service: NodeService; token: string } & TagSources) | undefined {
+export function readService(
+  raw: unknown,
+): ({ service: NodeService; token: string; isRetagged: boolean } & TagSources) | undefined {
   const file = readObject(raw)
   const settings = readFields(SERVICE_SETTINGS, file?.Service)
   const ID = settings.ID || settings.Service
   if (file === undefined || ID === '') return undefined
   const LocallyRegisteredAsSidecar = file.LocallyRegisteredAsSidecar === true
   const service = { ...NO_SERVICE, ...settings, ID, LocallyRegisteredAsSidecar }
-  return { token: readString(file.Token), service, ...readTagSources(file) }
+  return { token: readString(file.Token), service, isRetagged: file.Retagged === true, ...readTagSources(file) }
 }
 
 function readTagSources({ ConditionalTags, TagsFrom }: Record<string, unknown>): TagSources {

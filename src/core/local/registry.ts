@@ -62,6 +62,8 @@ export class Registry {
   readonly #checks: Checks
   readonly #tags: ConditionalTags
   readonly #undo: UndoLog
+  /** The services whose files say that their tags are newer than the catalog's, as they were stored. */
+  readonly #storedAsRetagged = new Map<string, NodeService>()
 
   constructor(context: LocalContext, state: LocalState, checks: Checks, tags: ConditionalTags, undo: UndoLog) {
     this.#context = context
@@ -303,8 +305,27 @@ export class Registry {
   /** @param service a stored service as it was registered */
   #persistService(service: NodeService): void {
     const entry = this.#state.services.get(service.ID)!
-    const file = persistedService(withDeclaredTags(service, entry), entry.token, entry.tagging)
+    const isRetagged = service.EnableTagOverride && this.#state.retagged.has(service.ID)
+    if (isRetagged) this.#storedAsRetagged.set(service.ID, service)
+    else this.#storedAsRetagged.delete(service.ID)
+    const file = persistedService(withDeclaredTags(service, entry), entry.token, entry.tagging, isRetagged)
     this.#context.persist('services', service.ID, file)
+  }
+
+  /** For a service whose file says that the catalog has not got its tags yet. */
+  restoreRetagged(service: NodeService): void {
+    this.#state.retagged.add(service.ID)
+    this.#storedAsRetagged.set(service.ID, service)
+  }
+
+  /** Rewrites the files of services whose tags have been synced, so that the catalog's win again after a start. */
+  storeSyncedTags(): void {
+    for (const [id, service] of this.#storedAsRetagged) {
+      if (this.#state.retagged.has(id)) continue
+      const isStored = this.#state.service(id) !== undefined && this.#state.services.get(id)?.definition === undefined
+      if (isStored) this.#persistService(service)
+      else this.#storedAsRetagged.delete(id)
+    }
   }
 
   /** Consul's clients know no conditional tags, so one that reads a service and registers it again omits them. */

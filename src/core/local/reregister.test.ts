@@ -77,6 +77,15 @@ suite('local: tags set in the catalog under EnableTagOverride', () => {
     assert.deepEqual(tags(register(register(overridden(), ['new']), ['new'])), ['new'])
   })
 
+  test('do not replace tags that the agent has not synced before it restarted, and win again afterwards', () => {
+    const own = service('web', { ID: 'web', EnableTagOverride: true, Tags: ['demoted'] })
+    const cutOff = overridden().request({ kind: 'register-service', registration: web({ service: own, checks: [] }) })
+    const second = cutOff.restart().step({ kind: 'start' })
+    assert.deepEqual(tags(second), ['demoted'])
+    second.catalog.services.set('web', { ...second.catalog.services.get('web')!, Tags: ['promoted'] })
+    assert.deepEqual(tags(second.restart().step({ kind: 'start' })), ['promoted'])
+  })
+
   test("survive a change of a proxy's central configuration", () => {
     const defaults = readCentralDefaults({ ProxyConfig: { protocol: 'http' } })
     const agent = overridden(webProxy()).step({ kind: 'central-defaults', id: 'web', defaults })

@@ -50,6 +50,7 @@ function restoreService({ state, registry, settings, now, log, forget }: Restore
     return false
   })
   registry.storeService(now, file.service, { ...file, conditionalTags })
+  if (file.isRetagged) registry.restoreRetagged(file.service)
   log('debug', 'restored service definition from file', { service: id })
 }
 
