@@ -12,6 +12,7 @@ import { dropInFile, holdFile, pinFile } from './paths.ts'
 import { type Environment, environmentOf, serviceDirectives, withUnitName } from './unit-file.ts'
 
 const PROGRAM_TIMEOUT_MS: Millis = 120_000
+const SPAWNS_MAX = 100
 const UNIT_FOLDERS = ['/etc', '/run', '/usr/local/lib', '/usr/lib', '/lib'].map((root) => `${root}/systemd/system`)
 
 export const isSystemdRunning = () => existsSync('/run/systemd/system')
@@ -24,14 +25,19 @@ export async function runProgram(program: string, args: readonly string[], user?
   const asUser = user && { ...user, cwd: '/', env: { PATH: process.env.PATH } }
   // In its own process group, it does not get the Ctrl-C that makes this command undo its work.
   const options = { detached: true, timeout: PROGRAM_TIMEOUT_MS, killSignal: 'SIGKILL', ...asUser } as const
-  const child = spawn(program, args, { ...options, stdio: ['ignore', 'pipe', 'pipe'] })
   const failure = (reason: string) => new Error(`${[program, ...args].join(' ')} failed: ${reason}`)
-  const exited = once(child, 'exit').catch((error: unknown) => {
-    throw failure(systemErrorMessage(error))
-  })
-  const [[code, signal], stdout, stderr] = await Promise.all([exited, text(child.stdout), text(child.stderr)])
-  if (code !== 0) throw failure(`${stdout}${stderr}`.trim() || signal || `status ${code}`)
-  return stdout
+  for (let attempts = 1; ; attempts++) {
+    const child = spawn(program, args, { ...options, stdio: ['ignore', 'pipe', 'pipe'] })
+    const exited = once(child, 'exit').catch((error: unknown) => {
+      throw failure(systemErrorMessage(error))
+    })
+    const [[code, signal], stdout, stderr] = await Promise.all([exited, text(child.stdout), text(child.stderr)])
+    if (code === 0) return stdout
+    // A signal that arrives between the fork and the new group still ends it, before the program has begun.
+    const isFromTerminal = signal === 'SIGINT' || signal === 'SIGHUP'
+    if (!isFromTerminal || attempts === SPAWNS_MAX)
+      throw failure(`${stdout}${stderr}`.trim() || signal || `status ${code}`)
+  }
 }
 
 export const systemctl = (...args: string[]) => runProgram('systemctl', args)
