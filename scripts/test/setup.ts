@@ -51,6 +51,9 @@ const PYTHON_CONSUL = [
   ...['python3-consul', 'python3-requests', 'python3-six', 'python3-urllib3'],
   ...['python3-certifi', 'python3-idna', 'python3-chardet', 'python3-charset-normalizer'],
 ]
+/** Patroni gets a Python of its own, which the user `postgres` can read. */
+const DATABASES = ['postgresql=15', 'redis-server=8', 'python=3.12', 'pip']
+const PATRONI = ['patroni[consul,psycopg2-binary]==4.0.3']
 
 const debian = (contents: string[], release?: string): Recipe => ({
   tool: 'apt',
@@ -132,6 +135,15 @@ const RECIPES: Record<Program, Recipe> = {
   traefik: conda(['traefik=3.7.1']),
   haproxy: debian(['haproxy', 'liblua5.3-0', 'libopentracing-c-wrapper0', 'libopentracing1']),
   'vault-nomad': conda(['vault=2.0', 'nomad=1.11']),
+  databases: {
+    tool: 'conda',
+    contents: [...DATABASES, ...PATRONI],
+    install(folder) {
+      conda(DATABASES).install(folder, DATABASES)
+      const pip = ['-m', 'pip', 'install', '--quiet', '--disable-pip-version-check', '--only-binary=:all:']
+      execute(join(folder, 'bin/python'), [...pip, '--root-user-action=ignore', ...PATRONI])
+    },
+  },
   opentofu: conda(['opentofu=1.11', 'terraform-provider-consul=2.23']),
   coredns: conda(['coredns=1.8.4']),
   minio: conda(['minio-server=2025.01.20.14.49.07']),

@@ -21,6 +21,7 @@ export type Program =
   | 'traefik'
   | 'haproxy'
   | 'vault-nomad'
+  | 'databases'
   | 'opentofu'
   | 'envoy'
   | 'moto'
