@@ -14,6 +14,9 @@ export const FULL_ONLY: readonly string[] = [
   // Real processes in real time. test/sim/walk.test.ts stays in the gate.
   'test/system/walk',
 
+  // Patroni, Redis and Vault in real time. test/sim/conditional-tags.test.ts stays in the gate.
+  'test/system/databases',
+
   // test/e2e/agent/restart-in-place.test.ts stays in the gate.
   'test/system/restart',
   'test/interop/restart',
