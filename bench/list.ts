@@ -23,6 +23,7 @@ const PROGRAMS: Record<string, Program> = {
   light: ['20 requests a second to new clusters, minute by minute', 'bench/light/run.ts'],
   figures: ["records the manual's figures", 'bench/figures/run.ts'],
   failover: ['the outages that faults cause', 'bench/failover/run.ts'],
+  database: ['the seconds without writes to PostgreSQL when the leader is killed', 'bench/database/run.ts'],
   overload: ['more requests than a cluster can serve', 'bench/overload/run.ts'],
   datacenter: ['thousands of agents', SOURCE, '--disable-warning=ExperimentalWarning', 'bench/datacenter/run.ts'],
   cost: ['searches for expensive input', SOURCE, 'bench/cost/run.ts'],

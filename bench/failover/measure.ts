@@ -39,10 +39,15 @@ export interface Result {
 const SCENARIO_TIMEOUT_MS = 300_000
 
 export function measure(job: Job): Promise<Result> {
+  return runScenario(join(import.meta.dirname, 'scenario.ts'), job)
+}
+
+/** @param program gets the job and a `folder` as JSON in its argument, and prints its result as JSON */
+export function runScenario<T>(program: string, job: object): Promise<T> {
   mkdirSync(CACHE, { recursive: true })
   return scoped(async (disposables) => {
     const argument = JSON.stringify({ ...job, folder: makeDataFolder(disposables) })
-    const scenario = [process.execPath, join(import.meta.dirname, 'scenario.ts'), argument]
+    const scenario = [process.execPath, program, argument]
     const args = [...TIED.slice(1), 'unshare', '--net', '--mount', ...scenario]
     const { stdout } = await promisify(execFile)(TIED[0], args, { timeout: SCENARIO_TIMEOUT_MS })
     return JSON.parse(stdout)

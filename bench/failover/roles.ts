@@ -55,7 +55,7 @@ async function busiestServer({ network, client, servers }: Agents): Promise<Agen
   return servers[bytes.indexOf(Math.max(...bytes))]!
 }
 
-async function leaderOf(servers: Agent[]): Promise<Agent | undefined> {
+export async function leaderOf(servers: Agent[]): Promise<Agent | undefined> {
   const selves = await Promise.all(servers.map(selfOf))
   return servers.find((_, n) => selves[n]!.Stats.raft.state === 'Leader')
 }
