@@ -205,3 +205,27 @@ test('a tag is withdrawn although the token of its service was deleted', () =>
     await dc.becomes('replica.db', true)
     await dc.synced()
   }))
+
+test('a mark stays when later bad news leaves no room for it in the report', () =>
+  inCluster(async (dc) => {
+    const others = Array.from({ length: 100 }, (_, at) => `other-${at}`)
+    await dc.register('api')
+    await Promise.all(others.map((name) => dc.register(name)))
+    dc.cut([dc.host], dc.servers)
+    await Promise.all([dc.atHost('PUT /v1/agent/check/fail/api'), dc.becomes('api', false)])
+    await Promise.all(others.map((name) => dc.atHost(`PUT /v1/agent/service/deregister/${name}`)))
+    await Promise.all([dc.register('db', ['replica']), dc.becomes('primary.db', false)])
+    await dc.stays({ 'api?': false, 'db?': false, 'web?': true }, 5_000)
+  }))
+
+test('no report is lost, although most members are servers that the agent cannot reach', () =>
+  inCluster(async (dc) => {
+    dc.cut([dc.host], dc.servers)
+    for (let flaps = 0; flaps < 40; flaps++) {
+      const isPassing = flaps % 2 === 1
+      await Promise.all([
+        dc.atHost(`PUT /v1/agent/check/${isPassing ? 'pass' : 'fail'}/web`),
+        dc.becomes('web', isPassing),
+      ])
+    }
+  }, 5))

@@ -42,6 +42,8 @@ import { GossipTimers } from './timers.ts'
 const META_BYTES_MAX = 512
 /** For the other tags to grow while a report stands. */
 const SPARE_TAG_BYTES = 16
+/** The client agents that get a report directly, and gossip it on. */
+const RELAYS = 3
 const CANDIDATES_PER_SLICE = 512
 
 export class Pool implements Serf, Delegate {
@@ -279,6 +281,7 @@ export class Pool implements Serf, Delegate {
         this.#list.update()
         // The leader must learn of a sync's end before it acts on the report that preceded it.
         this.#list.introduceToAll(this.#roster.servers())
+        if (input.text !== undefined) this.#list.introduceToAll(this.#relays())
         return
     }
   }
@@ -293,6 +296,12 @@ export class Pool implements Serf, Delegate {
 
   members(): SerfMember[] {
     return this.#roster.all()
+  }
+
+  /** In a small cluster, all transmissions of a broadcast may go to the servers, which this agent cannot reach. */
+  #relays(): readonly { name: string }[] {
+    const excluded = new Set([this.#options.name, ...this.#roster.servers().map(({ name }) => name)])
+    return this.#list.nodes.pick(RELAYS, ({ name, state }) => state === 'alive' && !excluded.has(name))
   }
 
   syncTagRoom(): number {

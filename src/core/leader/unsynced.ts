@@ -93,13 +93,16 @@ export function reconcileMarks(
       if (Service.ID === 'consul') continue
       const { ID } = Service
       const reason = report ? reasonOf(report, Service, ofNode, statusInCatalog(txn, name, ID)) : 'unchecked'
-      if (reason === undefined) continue
       const isMarked = (kind: MarkKind) => obsolete.delete(fold(markId(kind, ID)))
+      // A report that had no room for some instances does not show that this one has recovered.
+      if (reason === undefined && report !== undefined && report.omitted > 0) MARK_KINDS.forEach(isMarked)
+      if (reason === undefined) continue
       // Without a result, an instance stays as it is: in discovery after a quick restart, and otherwise out.
       if (reason === 'unchecked' && (MARK_KINDS.filter(isMarked).length > 0 || !isReturning)) continue
       if (isMarked(REASONS[reason][0])) continue
       const trustedAt = Math.max(...[ID, ''].map((id) => context.syncs.trustedAt(name, id, tag)))
-      if (trustedAt <= context.now) added.push(markOf(name, ID, reason))
+      // A write from before a partition may arrive after it. A mark takes nothing from a node that is still failed.
+      if (trustedAt <= context.now || (isReturning && reason !== 'unchecked')) added.push(markOf(name, ID, reason))
       else {
         MARK_KINDS.forEach(isMarked)
         changes.reviewAt = Math.min(trustedAt, changes.reviewAt ?? trustedAt)

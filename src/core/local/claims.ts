@@ -69,6 +69,8 @@ export class Promises {
       }
       bad.add(id)
     }
+    // Lost tags have several claims, and go first: a second primary does more harm than a deregistered instance.
+    groups.withdrawn.sort((a, b) => Number(b.length > 1) - Number(a.length > 1))
     return { held, denied: [...groups.withdrawn, ...groups.critical, ...groups.unchecked], bad }
   }
 
