@@ -16,6 +16,7 @@ import { Snapshots } from './dispatch/handlers/snapshots.ts'
 import { unenrolledHandlers } from './dispatch/handlers/unenrolled.ts'
 import { openDispatch } from './dispatch/open.ts'
 import { trackRestores } from './dispatch/reads/blocking-queries.ts'
+import { isCutOff, statusOf } from './dispatch/reads/freshness.ts'
 import { openServerAcls, type ServerAcls } from './dispatch/server-acls.ts'
 import { openForwarding } from './dispatch/servers/forwarding.ts'
 import { makeWriteQueues } from './dispatch/writes/write-queue.ts'
@@ -33,6 +34,7 @@ import { runCommon, withPorts } from './node.ts'
 import { serverRestartRole } from './operations/restart/server-role.ts'
 import { handOverBeforeStop, leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
+import { ownInstances } from './reads/own-instances.ts'
 import { openAgentless } from './server/agentless/open.ts'
 import { openChecker } from './server/agentless/open-checker.ts'
 import { openServerBackups } from './server/backup/open.ts'
@@ -138,6 +140,9 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
       }),
   })
   const { backend, local } = node
+  const status = statusOf(raft.replica)
+  const { nodeName } = agent.config
+  backend.ownInstances = ownInstances({ datacenter, nodeName, own: local.own, isCutOff: () => isCutOff(host, status) })
   const ownReport = backend.self.diagnostics.report
   disposables.defer(raft.store.onReplace(node.cache.expire))
 
@@ -179,7 +184,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     ...agentless.handlers,
     ...history.handlers,
     ...replicas.handlers,
-    ...(enrollment?.handlers ?? unenrolledHandlers(agent.config.nodeName, acls.authorize)),
+    ...(enrollment?.handlers ?? unenrolledHandlers(nodeName, acls.authorize)),
   }
   dispatch.register(handlers, agentless.immediateHandlers)
   startMonitors(agent, { raft, pools, dispatch, leader, internalToken })

@@ -231,7 +231,7 @@ export interface RpcBackend extends Caller {
   peekCached?<M extends CachedMethod>(method: M, args: Args<M>): CachedReply<M> | undefined
   /** Only on client agents: a server answers stale reads from its own state. */
   lastKnown?: LastKnownAnswers
-  /** Only on client agents too. */
+  /** Absent in a read worker, which leaves its reads to the main thread while its server is cut off. */
   ownInstances?: OwnInstances
   /** Returns the token's authorizer. Rejects with a `ConsulError` for an unknown token. */
   authorize(token: string): Authorizer | Promise<Authorizer>

@@ -26,6 +26,7 @@ import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
 import type { CachedMethod, RpcBackend } from './backend.ts'
 import type { ReportDenial } from './dns-log.ts'
 import type { AnswerOptions, Fetched } from './last-known.ts'
+import { isCurrent } from './own-instances.ts'
 
 export type Network = 'udp' | 'tcp'
 
@@ -143,7 +144,8 @@ export class DnsReads {
   #peek(lookup: Lookup, rpc: RpcRequest): DnsReply | undefined {
     const { method, args } = rpc
     const reply = this.#backend.peek(method, args)
-    if (reply !== undefined) return reply
+    if (reply !== undefined)
+      return typeof reply === 'string' || isCurrent(reply) ? reply : this.#replyOf(lookup, rpc, { reply })
     const cached = this.#usesCache(lookup, rpc)
       ? this.#backend.peekCached?.(rpc.method, this.#cacheArgs(rpc))
       : undefined
@@ -162,6 +164,8 @@ export class DnsReads {
     const own = answered.isStale || method === 'Catalog.NodeServices' ? undefined : this.#backend.ownInstances
     const from = this.#usesCache(lookup, rpc) ? 'cache' : 'call'
     const reply = own?.correct(method, args, answered.reply, from, zone.onlyPassing) ?? answered.reply
+    // The name was empty after a correction, and there is still no leader to confirm that.
+    if (lookup.waits && reply !== answered.reply) throw new ConsulError('no-leader')
     const isStale = answered.isStale === true || reply !== answered.reply
     // Trimming must leave room for the extended error.
     if (isStale && !lookup.isStale && !lookup.waits && query.ednsBytes > 0) query.ednsBytes += EXTENDED_ERROR_BYTES

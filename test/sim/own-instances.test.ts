@@ -1,10 +1,10 @@
-/** No answer that a client agent gives without its servers contradicts its own instances (docs/reference/dns.md). */
+/** No answer that an agent gives without a leader contradicts its own instances (docs/reference/dns.md). */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { WRITE_GAP_MS } from '../../src/agent/reads/last-known/file.ts'
 import { ROOT, runIn } from './agents/datacenter.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
-import { Scene } from './last-known/scene.ts'
+import { ips, Scene } from './last-known/scene.ts'
 
 const FAIL_OPEN = { instance_selection: { db: { fail_open: true } } }
 const AGENTS = {
@@ -22,7 +22,7 @@ async function readsNaming(dc: Scene, at: Machine): Promise<string[]> {
     'health/service/db?passing&tag=primary&stale&index=1',
     'health/service/db?passing&filter=primary+in+Service.Tags&cached',
     'query/primary/execute?cached',
-    ...(at.name === 'remembering' ? ['health/service/db?passing&tag=primary&stale'] : []),
+    ...(at.name === 'remembering' || dc.servers.includes(at) ? ['health/service/db?passing&tag=primary&stale'] : []),
   ]
   const found = await Promise.all([
     ...['primary.db.service', 'primary.query'].map(async (each) => (await dc.text(at, each)).includes(at.ip) && each),
@@ -69,6 +69,41 @@ for (const fault of ['the servers vanish', 'one server remains, without a leader
     })
   })
 }
+
+test('a server that is cut from the others corrects what it reads from its own state', () => {
+  const dc = new Scene(3)
+  return runIn(dc, async () => {
+    const at = await dc.leader()
+    const id = `db-${at.name}`
+    const register = (...Tags: string[]) => dc.run(at, 'db', { ID: id, Tags })
+    await dc.send('POST /v1/query', { Name: 'primary', Service: { Service: 'db', Tags: ['primary'] } })
+    await register('primary', 'blue')
+    await dc.gets(at, 'primary.db.service', at.ip)
+    await dc.gets(at, 'consul.service', ips(...dc.servers))
+    assert.equal((await readsNaming(dc, at)).length, 7)
+    const waiting = dc.send('GET /v1/health/service/db?tag=primary&stale&index=99999&wait=30s', '', { at })
+
+    for (const other of dc.servers) if (other !== at) dc.network.delay(at.ip, other.ip, Number.POSITIVE_INFINITY)
+    await dc.sleep(10_000)
+    await dc.put(`agent/check/fail/service:${id}`, '', at)
+    assert.deepEqual(await readsNaming(dc, at), [], 'critical')
+    await dc.put(`agent/check/pass/service:${id}`, '', at)
+    assert.equal((await readsNaming(dc, at)).length, 7, 'recovered')
+    await register('blue')
+    assert.deepEqual(await readsNaming(dc, at), [], 'without the tag')
+    assert.equal(await dc.text(at, 'primary.db.service'), 'SERVFAIL')
+    assert.equal(await dc.text(at, 'db.service'), `${at.ip} stale`)
+    assert.equal(await waiting, '200 []')
+    await register('primary', 'blue')
+    await dc.put(`agent/service/deregister/${id}`, '', at)
+    assert.deepEqual(await readsNaming(dc, at), [], 'deregistered')
+    // The leader registers this service, so the server's local state lacks it.
+    assert.equal(await dc.text(at, 'consul.service'), ips(...dc.servers))
+
+    dc.network.heal()
+    await dc.gets(at, 'primary.db.service', 'NXDOMAIN')
+  })
+})
 
 test('a name that the agent has emptied itself is no NXDOMAIN until a server says so', () => {
   const dc = new Scene(1)

@@ -1,16 +1,12 @@
 /**
- * Applies what a client agent knows of its own instances (core/live/own-rows.ts) to each reply that no server with a
+ * Applies what an agent knows of its own instances (core/live/own-rows.ts) to each reply that no server with a
  * leader has just given. Results are held uncorrected, so an instance that recovers is returned again.
  */
-import { NANOS_PER_MS, type Nanos } from '../../base/text/units.ts'
 import { OwnRows, type OwnRule } from '../../core/live/own-rows.ts'
 import type { OwnState } from '../../model/catalog/own-state.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
-import type { OwnInstances, ReplySource } from '../../serve/own-instances.ts'
+import { isCurrent, type OwnInstances, type ReplySource } from '../../serve/own-instances.ts'
 import { type ReadArgs, type Result, tagsOf } from './last-known/queries.ts'
-
-/** A result that is kept current is confirmed more often than this. */
-const CURRENT_NANOS_MAX: Nanos = 5_000 * NANOS_PER_MS
 
 /** The field of a reply that has instances, and the method of `OwnRows` that corrects it. */
 const SHAPES: Partial<Record<Method, readonly [field: keyof Result, correction: keyof OwnRows]>> = {
@@ -28,9 +24,11 @@ export interface OwnInstancesDeps {
   datacenter: string
   nodeName: string
   own: OwnState
+  /** Only on a server, which believes its cache too unless this holds. */
+  isCutOff?: () => boolean
 }
 
-export function ownInstances({ datacenter, nodeName, own }: OwnInstancesDeps): OwnInstances {
+export function ownInstances({ datacenter, nodeName, own, isCutOff }: OwnInstancesDeps): OwnInstances {
   /** The last correction of each list, which lasts until the list or the local state changes. */
   const corrections = new WeakMap<object, { revision: number; ruleKey: string; corrected: object }>()
 
@@ -43,7 +41,8 @@ export function ownInstances({ datacenter, nodeName, own }: OwnInstancesDeps): O
     correct<M extends Method>(method: M, args: Args<M>, reply: Reply<M>, from: ReplySource, onlyPassing: boolean) {
       const shape = SHAPES[method]
       const result = reply as Result & { streamed?: boolean }
-      if (shape === undefined || (from === 'call' && result.KnownLeader && !result.streamed)) return reply
+      if (shape === undefined || (from === 'call' && isCurrent(result) && !result.streamed)) return reply
+      if (from === 'cache' && isCutOff?.() === false) return reply
       const [field, correction] = shape
       const rows = result[field] as object | null | undefined
       if (!rows || !isLocal(args as ReadArgs, result)) return reply
@@ -63,12 +62,11 @@ function ruleOf(method: Method, args: ReadArgs, result: Result, from: ReplySourc
   const { Filter = '', State = 'any' } = args
   // Only the servers know the tags of a prepared query, and the cache does not refresh its result.
   const isPrepared = method === 'PreparedQuery.Execute'
-  const isCurrent = from !== 'last-known' && result.KnownLeader && result.LastContact <= CURRENT_NANOS_MAX
   return {
     onlyPassing,
     tags: isPrepared || Filter.includes('Tags') ? 'any' : (tagsOf(args) ?? []),
     selectsStatus: Filter !== '' || State !== 'any',
-    isOutOfTouch: isPrepared || !isCurrent,
+    isOutOfTouch: isPrepared || from === 'last-known' || !isCurrent(result),
     omitsFailing: from === 'last-known',
   }
 }

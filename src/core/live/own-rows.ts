@@ -24,6 +24,9 @@ export interface OwnRule {
   omitsFailing: boolean
 }
 
+/** The leader registers this service for each server, whose local state therefore lacks it. */
+const SERVER_SERVICE_ID = 'consul'
+
 type Tags = string[] | null
 type Services = Record<string, NodeService> | NodeService[] | null
 
@@ -107,7 +110,8 @@ export class OwnRows {
   #remainingTags(serviceId: string, shown: Tags): Tags | undefined {
     const { tags: wanted, isOutOfTouch } = this.#rule
     const registration = this.#own.registration(serviceId)
-    if (registration === 'deregistered' || (registration === 'unknown' && isOutOfTouch)) return undefined
+    const isForgotten = registration === 'unknown' && isOutOfTouch && serviceId !== SERVER_SERVICE_ID
+    if (registration === 'deregistered' || isForgotten) return undefined
     const tags = this.#own.tags(serviceId)
     if (tags === undefined || shown === null) return shown
     const present = new Set(tags.map(fold))

@@ -9,6 +9,7 @@ import type { Host } from '../../../host/host.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import { type QueryMeta, type QueryOptions, UNKNOWN_AGE } from '../../../model/query.ts'
 import type { Method, Reply } from '../../../model/rpc.ts'
+import { isCurrent } from '../../../serve/own-instances.ts'
 import type { Replica } from '../../raft/replica.ts'
 
 export interface Freshness {
@@ -94,6 +95,11 @@ export function stateFreshAt(
 export function stateAge(host: Pick<Host, 'now'>, replica: Pick<ReplicaStatus, 'isCaughtUp' | 'freshUntil'>): Nanos {
   const until = replica.isCaughtUp() ? replica.freshUntil() : null
   return until === null ? UNKNOWN_AGE : Math.max(0, Math.round((host.now() - until) * NANOS_PER_MS))
+}
+
+/** Whether this server knows no leader, or its state has not been current for some seconds. */
+export function isCutOff(host: Pick<Host, 'now'>, replica: ReplicaStatus): boolean {
+  return !isCurrent({ KnownLeader: replica.knowsLeader(), LastContact: stateAge(host, replica) })
 }
 
 export function makeFreshness(host: Pick<Host, 'now'>, replica: ReplicaStatus): Freshness {

@@ -53,6 +53,7 @@ export class WorkerHandle {
   readonly #exports = new Set<StateExport>()
   #usage: Report = { reads: 0, readMs: 0, busyMs: 0 }
   #polling = false
+  #isCutOff = false
   #tls: HttpsSettings | undefined
   #failure: Error | undefined
 
@@ -65,8 +66,13 @@ export class WorkerHandle {
     const { close: abortRelayed, ...relayed } = serveRelayed(main.http, () => this.#channel)
     this.#channel = new Channel<MainApi, WorkerApi>(port1, {
       ...relayed,
-      rpc: async ({ method, args }, signal) =>
-        encodeReply(method, await main.backend.call(method, args as Args<Method>, { signal })),
+      async rpc({ method, args }, signal) {
+        const { backend } = main
+        const reply = await backend.call(method, args as Args<Method>, { signal })
+        // A blocking query may have begun in the worker before the server was cut off.
+        const corrected = backend.ownInstances?.correct(method, args as Args<Method>, reply, 'call', false)
+        return encodeReply(method, corrected ?? reply)
+      },
       async cached({ method, args }, signal) {
         const cached = await main.backend.cached(method, args as Args<CachedMethod>, { signal })
         return { ...cached, reply: encodeReply(method, cached.reply) }
@@ -167,6 +173,11 @@ export class WorkerHandle {
   setRetired(retired: boolean): void {
     this.phase = retired ? 'retired' : 'serving'
     this.#channel.notify('setRetired', retired)
+  }
+
+  setCutOff(isCutOff: boolean): void {
+    if (isCutOff !== this.#isCutOff) this.#channel.notify('setCutOff', isCutOff)
+    this.#isCutOff = isCutOff
   }
 
   /** Lets the worker close its connections, then ends it. */

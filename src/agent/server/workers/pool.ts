@@ -18,7 +18,7 @@ import type { Host, UdpPort } from '../../../host/host.ts'
 import { Broadcast } from '../../../host/workers/broadcast.ts'
 import { type SharedUdp, shareUdp } from '../../../host/workers/shared-udp.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
-import { type ReplicaStatus, statusOf } from '../../dispatch/reads/freshness.ts'
+import { isCutOff, type ReplicaStatus, statusOf } from '../../dispatch/reads/freshness.ts'
 import type { HttpsSettings } from '../../network/tls/tls.ts'
 import type { RaftState } from '../../raft/open.ts'
 import { packEntries } from './entries.ts'
@@ -248,7 +248,9 @@ export class Pool {
   /** The main thread serves DNS only while no worker does. */
   #updateAvailable(): void {
     this.#available = this.#inPhase('serving').filter(({ missedReports }) => missedReports < SLOW_AFTER_POLLS)
-    const delegated = this.#available.length > 0 && this.#sharedUdp.length === this.#deps.udp.length
+    const cutOff = isCutOff(this.#deps.host, this.#role)
+    for (const worker of this.#inPhase('serving', 'retired')) worker.setCutOff(cutOff)
+    const delegated = !cutOff && this.#available.length > 0 && this.#sharedUdp.length === this.#deps.udp.length
     for (const port of this.#deps.udp) delegated ? port.pause?.() : port.resume?.()
   }
 

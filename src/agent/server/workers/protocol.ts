@@ -100,6 +100,11 @@ export interface WorkerApi {
    * requests.
    */
   setRetired(retired: boolean): void
+  /**
+   * While its server is cut off, a worker serves no DNS and relays all requests, since only the main thread can correct
+   * a result by the server's own instances.
+   */
+  setCutOff(isCutOff: boolean): void
   /** The steps of `Drainable`, for a retired worker. */
   prepare(_: null): string | undefined
   cancel(_: null): void

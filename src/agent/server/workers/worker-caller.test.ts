@@ -108,3 +108,12 @@ test('a waiting read goes to the main thread when its server no longer leads', a
   await reply
   assert.equal(steps.at(-1), 'main')
 })
+
+test('the main thread repeats a stale blocking query that ends while its server is cut off', async () => {
+  const { main, read } = setUp()
+  const blocking = { AllowStale: true, MinQueryIndex: 5, MaxQueryTime: 1 }
+  main.publish(FOLLOWER, undefined)
+  assert.notEqual((await read(blocking)).at(-1), 'main')
+  main.publish({ ...FOLLOWER, knowsLeader: () => false }, undefined)
+  assert.equal((await read(blocking)).at(-1), 'main')
+})

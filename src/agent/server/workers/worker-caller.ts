@@ -16,7 +16,7 @@ import type { ResolveToken } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { type CallMeterDeps, callMeter } from '../../dispatch/gate/call-meter.ts'
 import { makeGate } from '../../dispatch/gate/gate.ts'
-import { makeFreshness, readRoute } from '../../dispatch/reads/freshness.ts'
+import { isCutOff, makeFreshness, readRoute } from '../../dispatch/reads/freshness.ts'
 import { LocalReads, type ReadDefinition } from '../../dispatch/reads/local-reads.ts'
 import { mayWatchLock } from '../../dispatch/reads/lock-watches.ts'
 import { remoteDatacenter } from '../../dispatch/routing.ts'
@@ -104,7 +104,12 @@ export function workerCaller(deps: WorkerCallerDeps): Caller & { stop(): void } 
       calls.add(1)
       const start = host.now()
       try {
-        if (!isWaitingRead(args)) return await local.call(method, args, context)
+        if (!isWaitingRead(args)) {
+          const reply = await local.call(method, args, context)
+          // The server may have been cut off during the wait. Only the main thread knows its own instances.
+          const needsMain = (args as QueryOptions).MinQueryIndex && isCutOff(host, status)
+          return needsMain ? main.call(method, { ...args, MinQueryIndex: 0 }, context) : reply
+        }
         cancelPoll ??= every(host, LEADERSHIP_POLL_MS, pollLeadership)
         return await waiting.run(context ?? {}, (own) => local.call(method, args, own))
       } catch (error) {

@@ -70,6 +70,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
   const pending = new PendingQueries(udpPorts)
   const opened = Promise.withResolvers<void>()
   let toShed = 0
+  let isCutOff = false
   /** Undefined unless retired: the time of the last request, or of the last look for idle connections. */
   let retiredQuietSince: Instant | undefined
 
@@ -95,8 +96,11 @@ export async function runWorker(data: WorkerData): Promise<void> {
     },
     setRetired(retired) {
       retiredQuietSince = retired ? host.now() : undefined
-      // The sockets stay open for the answers that are still being prepared.
-      for (const port of udpPorts) retired ? port.pause?.() : port.resume?.()
+      pauseOrResumeDns()
+    },
+    setCutOff(cutOff) {
+      isCutOff = cutOff
+      pauseOrResumeDns()
     },
     async prepare() {
       const obstacles = await Promise.all([http.prepare(), https?.prepare(), pending.prepare()])
@@ -137,7 +141,8 @@ export async function runWorker(data: WorkerData): Promise<void> {
   const serve = makeWorkerHttpHandler(backend, httpOptions)
   const relay = relayingHandler(channel)
   const handle: HttpHandler = (request) => {
-    const isLocal = isLocalRead(request, status, config.datacenter) && catchUp() && logBacklog < LOG_BACKLOG_MAX
+    const isLocal =
+      !isCutOff && isLocalRead(request, status, config.datacenter) && catchUp() && logBacklog < LOG_BACKLOG_MAX
     const response = isLocal ? meter.http(serve, request) : relay(request)
     if (retiredQuietSince !== undefined) {
       retiredQuietSince = host.now()
@@ -156,6 +161,11 @@ export async function runWorker(data: WorkerData): Promise<void> {
   const http = await openConnections(bodyBytesMax(httpOptions), handle, limits)
   const https = makeTlsServer && (await openConnections(bodyBytesMax(httpOptions), handle, { ...limits, secure }))
   opened.resolve()
+
+  /** The sockets stay open for the answers that are still being prepared. */
+  function pauseOrResumeDns(): void {
+    for (const port of udpPorts) isCutOff || retiredQuietSince !== undefined ? port.pause?.() : port.resume?.()
+  }
 
   function report(): Report {
     // In separate messages, so that the main thread can yield between them.

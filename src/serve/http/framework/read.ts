@@ -43,15 +43,15 @@ export function callCatalog<M extends IndexedMethod>(
 ): HttpResponse | Promise<HttpResponse> {
   exchange.metaOnFailure = true
   const { backend } = exchange
-  const finish: typeof respond =
-    backend.ownInstances === undefined
-      ? respond
-      : (_, reply, options) => respond(exchange, corrected(exchange, method, args, reply, 'call'), options)
   const isBounded = args.AllowStale === true && args.MaxStaleDuration! > 0
   const isCovered = backend.lastKnown?.covers('http', method, args) === true
   if (!isBounded && !isCovered) {
-    return callRpc(exchange, method, args, (_, reply) => finish(exchange, reply, args))
+    return callRpc(exchange, method, args, (_, reply) =>
+      respond(exchange, corrected(exchange, method, args, reply, 'call'), args),
+    )
   }
+  const finish: typeof respond = (_, reply, options) =>
+    respond(exchange, corrected(exchange, method, args, reply, 'call'), options)
   const isFresh = (reply: Reply<M>) => !isBounded || (reply as QueryMeta).LastContact <= args.MaxStaleDuration!
   const local = backend.peek(method, args)
   if (local !== undefined && isFresh(local)) return finish(exchange, local, args)
