@@ -39,10 +39,14 @@ suite('tiers', () => {
 
   test('a file that declares tests is in a tier, or a test or an npm script names it', () => {
     const inTiers = new Set(allTestFiles())
-    const users =
+    const names = (text: string, file: string) => ['/', "'"].some((before) => text.includes(before + basename(file)))
+    const direct =
       [...inTiers].map((file) => sources.get(file)).join() + readFileSync(join(ROOT, 'scripts/subcommands.ts'))
+    // A suite that a test names may be split into further ones.
+    const suites = [...sources].filter(([file]) => file.endsWith('.suite.ts') && names(direct, file))
+    const users = direct + suites.map(([, text]) => text).join()
     const declaresTests = /^import (?:test\b|\{[^}]*\b(?:test|it|suite|describe)\b[^}]*\} from 'node:test')/m
-    const isNamed = (file: string) => ['/', "'"].some((before) => users.includes(before + basename(file)))
+    const isNamed = (file: string) => names(users, file)
     const orphans = [...sources].filter(
       ([file, text]) => declaresTests.test(text) && !inTiers.has(file) && !isNamed(file),
     )
