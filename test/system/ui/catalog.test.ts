@@ -245,7 +245,7 @@ suite('catalog pages', { skip, timeout: 600_000 }, () => {
       .filter({ hasText: /1 of 2 services failing.*Alive/ })
       .waitFor()
     await rowOf(page, 'dc1-server1')
-      .filter({ hasText: /Leader.*1\.16\.4/ })
+      .filter({ hasText: /Leader.*Proconsul \d+\.\d+/ })
       .waitFor()
     await doomed.agent.kill('SIGKILL')
     await rowOf(page, 'doomed')
