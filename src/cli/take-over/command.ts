@@ -87,7 +87,7 @@ async function asRoot(
     if (flags[name]) http[name] = resolve(flags[name])
   try {
     const options = { io, http, timeoutMs, force: flags.force === true }
-    return await inSession(options, (session) => run(session, chooseUnit(flags.unit)))
+    return await inSession(options, async (session) => run(session, await chooseUnit(flags.unit, session.host)))
   } catch (error) {
     return fail(io, `Error migrating: ${messageOf(error)}`)
   }
@@ -100,7 +100,8 @@ async function findData(io: Io, unit: string | undefined, oldDir: string | undef
     import('./plan.ts'),
   ])
   try {
-    const facts = await inspect(chooseUnit(unit), { oldDir }, quietHost())
+    const host = quietHost()
+    const facts = await inspect(await chooseUnit(unit, host), { oldDir }, host)
     if (facts.oldDir === undefined || !awaitsTakeOver(facts)) return 1
     io.out(facts.oldDir.path)
     return 0

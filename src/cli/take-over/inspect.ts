@@ -28,7 +28,7 @@ import {
   settingsFile,
   USUAL_DATA_DIRS,
 } from './paths.ts'
-import { ownAgent } from './plan.ts'
+import { awaitsTakeOver, ownAgent } from './plan.ts'
 import { fileIdOf, runningAgents } from './processes.ts'
 import { allRecords, readRecord } from './record.ts'
 import { readService, runProgram } from './systemd.ts'
@@ -40,7 +40,7 @@ const CONVERTED = ['raft', 'services', 'checks']
 const UNPRIVILEGED_PORT_MIN = 1024
 
 /** Without a name: the unit of an unfinished take-over, else that of the only Consul agent, else `consul`. */
-export function chooseUnit(name: string | undefined): string {
+export async function chooseUnit(name: string | undefined, host: Host): Promise<string> {
   if (name !== undefined) return name.endsWith('.service') ? name : `${name}.service`
   const records = allRecords()
   const running = runningAgents().filter(({ product, unit }) => product === 'consul' && unit !== '')
@@ -51,8 +51,16 @@ export function chooseUnit(name: string | undefined): string {
     running.map(({ unit }) => unit),
   ].find((units) => units.length > 0) ?? [DEFAULT_UNIT]
   if (candidates.includes(DEFAULT_UNIT)) return DEFAULT_UNIT
+  // A stopped Consul in the usual unit may be the one that is meant.
+  if (records.length === 0 && (await isStoppedConsul(DEFAULT_UNIT, host))) candidates.push(DEFAULT_UNIT)
   if (candidates.length > 1) throw new Error(`${candidates.join(' and ')} are agents: choose one with -unit`)
   return candidates[0] ?? DEFAULT_UNIT
+}
+
+async function isStoppedConsul(unit: string, host: Host): Promise<boolean> {
+  const facts = await inspect(unit, {}, host)
+  const isInUse = facts.agents.some(({ dataDir }) => dataDir === facts.oldDir?.realPath)
+  return facts.service.loadState === 'loaded' && awaitsTakeOver(facts) && !isInUse
 }
 
 export async function inspect(name: string, request: Request, host: Host): Promise<Facts> {

@@ -131,7 +131,9 @@ suite('a client agent under systemd', { skip: systemdUnavailable() || previousRe
   test('is migrated by proconsul-take-over', { skip: NO_CONSUL_1_16 }, async (t) => {
     const { replaceBy, leave } = await startWith(t, 'consul.deb')
     const commands = commandsOf('systemd.md', 'Replace an installed Consul')
-    await replaceBy(commands.replace(/apt install .*/, `apt-get install --yes ${files}/new.deb`))
+    await replaceBy(
+      commands.replace(/apt install .*/, `DEBIAN_FRONTEND=noninteractive apt-get install --yes ${files}/new.deb`),
+    )
     await leave()
   })
 

@@ -85,7 +85,7 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
   test('of three secured servers at once stops one at a time, without a token', async (t) => {
     const { machine, sh, succeeds, run } = await openScene(t, ZIP, 'client agent')
     await sh(`${UNPACK}; ${THREE_SERVERS}`)
-    assert.match((await run(FROM_ZIP)).output, /choose one with -unit/)
+    assert.match((await run(FROM_ZIP)).output, / and consul.service are agents: choose one with -unit/)
     await machine.write(
       '/srv/watch',
       `while sleep 0.1; do
