@@ -38,11 +38,15 @@ export function watchOlderServers({ datacenter, pools, host, store, onLeader, lo
   let isStale = false
   let stopped = false
 
-  const hasProxy = ({ name }: TaggedMember) => store.read((txn) => nodeHasProxy(txn, name))
-
   function* scanAll(): Slices<void> {
     const remote: TaggedMember[] = (pools.wan?.serf.members() ?? []).filter(({ tags }) => tags.dc !== datacenter)
     const members = [...pools.lanMembers(), ...remote]
+    const proxies = new Map<string, boolean>()
+    function hasProxy(name: string): boolean {
+      const found = proxies.get(name) ?? store.read((txn) => nodeHasProxy(txn, name))
+      proxies.set(name, found)
+      return found
+    }
     for (const feature of Object.keys(FEATURES) as Feature[]) {
       yield
       const lacking = yield* lackingMembers(members, feature)
@@ -50,11 +54,16 @@ export function watchOlderServers({ datacenter, pools, host, store, onLeader, lo
       warned.set(feature, names)
       if (names.size === lacking.length) continue
       const use = yield* widestUse(feature)
-      for (const server of lacking) {
-        if (use === undefined || names.has(server.name) || (!use.federated && remote.includes(server))) continue
-        names.add(server.name)
-        if (isServer(server.tags)) warn(feature, server)
-        else warnOfProxies(feature, server)
+      // Reading the services of thousands of nodes takes seconds, and this runs while the servers recover from a failure.
+      if (use === undefined) continue
+      const slice = new SliceCounter()
+      for (const member of lacking) {
+        if (names.has(member.name) || (!use.federated && remote.includes(member))) continue
+        if (slice.full(NODE_UNITS)) yield
+        if (isServer(member.tags)) warn(feature, member)
+        else if (hasProxy(member.name)) warnOfProxies(feature, member)
+        else continue
+        names.add(member.name)
       }
     }
   }
@@ -63,9 +72,8 @@ export function watchOlderServers({ datacenter, pools, host, store, onLeader, lo
     const slice = new SliceCounter()
     const lacking: TaggedMember[] = []
     for (const member of members) {
-      const readsNode = lacksProxyFeature(member, feature)
-      if (lacksFeature(member, feature) || (readsNode && hasProxy(member))) lacking.push(member)
-      if (slice.full(readsNode ? NODE_UNITS : 1)) yield
+      if (lacksFeature(member, feature) || lacksProxyFeature(member, feature)) lacking.push(member)
+      if (slice.full()) yield
     }
     return lacking
   }
