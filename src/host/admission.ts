@@ -34,9 +34,10 @@ export interface AdmissionLimits {
 
 /**
  * The TLS handshakes in progress on a port. Each takes about a millisecond when its client's bytes arrive, and those of
- * a crowd would arrive in one event loop tick. Agents give up after 10 s and dial again.
+ * a crowd would arrive in one event loop tick. A refused agent dials again at once, and thousands of those would leave
+ * the thread no time for handshakes, whereas a waiting one costs nothing.
  */
-export const HANDSHAKES = { slots: 16, leaseMs: 50, waitMsMax: 5_000 } satisfies AdmissionLimits
+export const HANDSHAKES = { slots: 16, leaseMs: 50, waitMsMax: 120_000 } satisfies AdmissionLimits
 
 export interface Claim extends Flow {
   readonly signal?: CancelSignal | undefined

@@ -59,6 +59,9 @@ const CLIENT_CONNECTIONS: Limit = {
   name: 'rpc_max_conns_per_client',
   message: 'rejected RPC connection: too many from this address; raise limits.rpc_max_conns_per_client',
 }
+/** A connection that waits for its handshake is read up to about here, which is several times a client's hello. */
+const HELLO_BYTES_MAX = 8 << 10
+
 const HANDSHAKE_TIMEOUT: Limit = {
   name: 'rpc_handshake_timeout',
   message: 'closed RPC connection: the client sent nothing in time; check it or raise limits.rpc_handshake_timeout',
@@ -280,13 +283,13 @@ class ProtocolSwitch {
   /** @returns the handler for the remaining events of the plain connection */
   #upgradeToTls(conn: Conn, chunk: Uint8Array, from: string, onSettled: () => void): ConnHandler {
     const { tls, isServerAddress, reportLimit } = this.#deps
-    const secure = () => this.#secure(tls!, conn, chunk, from).catch(this.#closing(conn, from)).finally(onSettled)
+    let hello = chunk
+    const secure = () => this.#secure(tls!, conn, hello, from).catch(this.#closing(conn, from)).finally(onSettled)
     conn.deadline(null)
     if (isServerAddress?.(conn.remote.host)) {
       void secure()
       return IGNORE
     }
-    conn.pause()
     const client = conn.remote.host
     const refuse = () => {
       reportLimit(HANDSHAKE_BACKLOG, { client })
@@ -294,7 +297,15 @@ class ProtocolSwitch {
     }
     const start = () => void secure().finally(leave)
     const leave = this.#handshakes.enter(start, { source: client, refuse }, () => conn.destroy())
-    return { ...IGNORE, close: leave }
+    // The connection is read while it waits, so that a client that gives up costs no handshake.
+    return {
+      data(rest) {
+        hello = Buffer.concat([hello, rest])
+        if (hello.length >= HELLO_BYTES_MAX) conn.pause()
+      },
+      end: () => conn.destroy(),
+      close: leave,
+    }
   }
 
   /** Performs the handshake that `chunk` begins, and serves the connection. */

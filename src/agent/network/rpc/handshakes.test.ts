@@ -31,7 +31,11 @@ async function openPort(t: TestContext) {
   const clock = { now: 0 }
   const host: Host = withScheduler({ ...nodeHost(log), now: () => clock.now, wake })
   const handshakes: ((error: Error) => void)[] = []
-  const accept = () => new Promise<SecureConn>((_, reject) => handshakes.push(reject))
+  const hellos: number[][] = []
+  function accept(_conn: unknown, hello: Uint8Array) {
+    hellos.push([...hello])
+    return new Promise<SecureConn>((_, reject) => handshakes.push(reject))
+  }
   const port = await bindServerPort({
     host,
     log,
@@ -62,7 +66,7 @@ async function openPort(t: TestContext) {
     sockets.at(-1)!.write(Uint8Array.of(TLS, HANDSHAKE_RECORD))
     while (lookups < expected) await tick()
   }
-  return { dial, handshakes, peer, sockets, timers, clock }
+  return { dial, handshakes, hellos, peer, sockets, timers, clock }
 }
 
 test("clients' TLS handshakes run a few at a time, and a server's does not wait", { timeout: 60_000 }, async (t) => {
@@ -76,9 +80,7 @@ test("clients' TLS handshakes run a few at a time, and a server's does not wait"
   while (handshakes.length < HANDSHAKES.slots + 2) await tick()
 })
 
-test('a client that has waited for nearly as long as agents do is closed, and loses its turn', {
-  timeout: 60_000,
-}, async (t) => {
+test('a client that has waited for two minutes is closed, and loses its turn', { timeout: 60_000 }, async (t) => {
   const { dial, handshakes, sockets, timers, clock } = await openPort(t)
   for (let i = 0; i < HANDSHAKES.slots + 2; i++) await dial()
   while (handshakes.length < HANDSHAKES.slots) await tick()
@@ -91,4 +93,19 @@ test('a client that has waited for nearly as long as agents do is closed, and lo
   while (handshakes.length === HANDSHAKES.slots) await tick()
   await tick()
   assert.equal(handshakes.length, HANDSHAKES.slots + 1)
+})
+
+test('a client keeps its place for a minute, with all of its hello, unless it gives up', {
+  timeout: 60_000,
+}, async (t) => {
+  const { dial, handshakes, hellos, sockets, timers, clock } = await openPort(t)
+  for (let i = 0; i < HANDSHAKES.slots + 2; i++) await dial()
+  while (handshakes.length < HANDSHAKES.slots) await tick()
+  const [impatient, patient] = sockets.slice(HANDSHAKES.slots) as [Socket, Socket]
+  await new Promise((resolve) => patient.write(Uint8Array.of(3, 1), resolve))
+  await once(impatient.end().resume(), 'close')
+  clock.now = 60_000
+  for (const { at, run } of [...timers]) if (at <= clock.now) run()
+  while (handshakes.length === HANDSHAKES.slots) await tick()
+  assert.deepEqual(hellos.slice(HANDSHAKES.slots), [[HANDSHAKE_RECORD, 3, 1]])
 })

@@ -3,11 +3,12 @@
  * goes silent (host/net/watchdog.ts).
  */
 
+import type { Millis } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import type { Conn, Host } from '../../../host/host.ts'
 import { type Http2Peer, openHttp2 } from '../../../host/http2/client.ts'
 import { PacedConn } from '../../../host/net/paced-conn.ts'
-import { Paths, type PathTiming } from '../../../host/net/paths.ts'
+import { Paths, type PathTiming, PROBE_MS } from '../../../host/net/paths.ts'
 import { Watchdog, type Watched } from '../../../host/net/watchdog.ts'
 import { frame, GRPC_HEADERS } from '../../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH } from '../../../wire/grpc/subscribe.ts'
@@ -111,7 +112,8 @@ class Connection implements Watched {
     this.#server = server
     this.watchdog = new Watchdog(host, path, this)
     this.watchdog.onRequest()
-    this.#dial(host).catch((error: Error) => this.onSilent(error))
+    // A busy server would otherwise still perform the handshake of a connection that has been given up.
+    this.#dial(host, path.timeoutMs(host.now()) + PROBE_MS).catch((error: Error) => this.onSilent(error))
   }
 
   get isClosed(): boolean {
@@ -151,8 +153,8 @@ class Connection implements Watched {
     this.#conn?.destroy()
   }
 
-  async #dial(host: PeersHost): Promise<void> {
-    const conn = await dialServer(host, parseHostPort(this.#server.address), 'consul/rpc-grpc')
+  async #dial(host: PeersHost, timeoutMs: Millis): Promise<void> {
+    const conn = await dialServer(host, parseHostPort(this.#server.address), 'consul/rpc-grpc', timeoutMs)
     if (this.#isAbandoned) return conn.destroy()
     this.#conn = new PacedConn(conn, host.scheduler, RECEIVING, () => this.watchdog.onHeard())
     this.#peer = openHttp2(host, this.#conn)

@@ -2,6 +2,7 @@
  * How a client selects the protocol of a connection to the server port: by the first byte, or by ALPN if it starts with
  * native TLS, as it must through mesh gateways.
  */
+import type { Millis } from '../../../base/text/units.ts'
 import type { Address, Conn, Host } from '../../../host/host.ts'
 
 export const RPC_TYPES = {
@@ -32,11 +33,19 @@ export interface ServerDialer extends Pick<Host, 'dial'> {
   tunnel?: RpcTunnel | undefined
 }
 
-/** @returns a connection, not yet opened, whose protocol has been selected */
-export async function dialServer(dialer: ServerDialer, to: Address, protocol: RpcProtocol): Promise<Conn> {
+/**
+ * @param timeoutMs of a direct connection, and again of its TLS handshake
+ * @returns a connection, not yet opened, whose protocol has been selected
+ */
+export async function dialServer(
+  dialer: ServerDialer,
+  to: Address,
+  protocol: RpcProtocol,
+  timeoutMs?: Millis,
+): Promise<Conn> {
   const tunneled = dialer.tunnel?.(to, protocol)
   if (tunneled !== undefined) return tunneled
-  const conn = await dialer.dial(to)
+  const conn = await dialer.dial(to, timeoutMs)
   conn.write(Uint8Array.of(RPC_TYPES[protocol]))
   return conn
 }
