@@ -14,6 +14,7 @@ export interface LongestPause {
   cpuMs: number
   /** The agent, and the request that was running. */
   where: string
+  collectingShare: number
 }
 
 export interface Figures {
@@ -128,13 +129,14 @@ export class Meter {
     const base = this.#profilePrefix && `${this.#profilePrefix}.${agent.name}`
     const reply = await agent.probe({ kind: 'stop', profileFile: base && `${base}.cpuprofile` })
     if (reply === undefined) return
-    const { pause, fullCollections } = reply
+    const { pause, collectingShare, fullCollections } = reply
     if (agent !== this.#datacenter.client) this.#fullCollections += fullCollections
     if (base !== undefined) writeSummary(base, pause, this.#datacenter.workload.agents)
     const key = agent === this.#datacenter.client ? 'clientPause' : 'pause'
     if (pause.cpuMs <= (this.#pauses[key]?.cpuMs ?? 0)) return
     const label = this.#labels.findLast(({ atMs }) => atMs <= (pause.fromMs + pause.toMs) / 2)
-    this.#pauses[key] = { cpuMs: pause.cpuMs, where: label ? `${agent.name}, ${label.text}` : agent.name }
+    const where = label ? `${agent.name}, ${label.text}` : agent.name
+    this.#pauses[key] = { cpuMs: pause.cpuMs, where, collectingShare }
   }
 
   #sampleMemory(): void {

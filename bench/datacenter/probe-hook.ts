@@ -18,6 +18,8 @@ export interface Pause {
 /** About the time since the previous command. */
 export interface ProbeReply {
   pause: Pause
+  /** The part of that pause's elapsed time that garbage collections took. */
+  collectingShare: number
   fullCollections: number
 }
 
@@ -34,6 +36,8 @@ const NO_PAUSE: Pause = { fromMs: 0, toMs: 0, cpuMs: 0 }
 
 let longest = NO_PAUSE
 let fullCollections = 0
+/** The garbage collections since the previous command. */
+let collections: { atMs: number; ms: number }[] = []
 /** Unset until the event loop runs, so that loading the program is no pause. */
 let last: { clockMs: number; cpuMs: number } | undefined
 let session: Session | undefined
@@ -55,7 +59,10 @@ function tick(): void {
 
 async function handle(command: ProbeCommand): Promise<ProbeReply> {
   tick()
-  const reply = { pause: longest, fullCollections }
+  const { fromMs, toMs } = longest
+  const inPause = collections.filter(({ atMs }) => atMs >= fromMs && atMs < toMs)
+  const collectingShare = inPause.reduce((share, { ms }) => share + ms / (toMs - fromMs), 0)
+  const reply = { pause: longest, collectingShare, fullCollections }
   if (command.kind === 'start') tickEvery(command.isIdle ? IDLE_TICK_MS : TICK_MS)
   if (command.kind === 'start' && command.profiles) {
     session = new (await import('node:inspector/promises')).Session()
@@ -72,6 +79,7 @@ async function handle(command: ProbeCommand): Promise<ProbeReply> {
   tick()
   longest = NO_PAUSE
   fullCollections = 0
+  collections = []
   return reply
 }
 
@@ -82,6 +90,8 @@ if (isMainThread && process.argv.includes('agent') && process.send !== undefined
     for (const entry of list.getEntries()) {
       const { kind } = (entry as unknown as { detail: { kind: number } }).detail
       if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) fullCollections += 1
+      const atMs = entry.startTime + Number(process.hrtime.bigint()) / 1e6 - performance.now()
+      collections.push({ atMs, ms: entry.duration })
     }
   }).observe({ type: 'gc' })
   process.on('message', async (command: ProbeCommand) => process.send?.(await handle(command)))

@@ -54,11 +54,14 @@ function cellsOf(row: Row): string[] {
   ]
 }
 
+const describePause = ({ cpuMs, collectingShare, where }: LongestPause) =>
+  `pause of ${cpuMs.toFixed(0)} ms, ${(100 * collectingShare).toFixed(0)} % of it garbage collection: ${where}`
+
 /** What the table has no room for: errors, what a latency means, and where the long pauses were. */
 export function notesOf(row: Row): string[] {
   const { figures, latency, error } = row
   const pauses = [figures?.pause, figures?.clientPause].flatMap((pause) =>
-    pause !== undefined && pause.cpuMs > PAUSE_MS_MAX ? [`pause of ${pause.cpuMs.toFixed(0)} ms: ${pause.where}`] : [],
+    pause !== undefined && pause.cpuMs > PAUSE_MS_MAX ? [describePause(pause)] : [],
   )
   const missed = figures?.missedProbes && !scenarioOf(row).elections && `${figures.missedProbes} missed gossip probes`
   const notes = [error, latency && `latency: ${latency.what}`, ...pauses, missed]

@@ -4,9 +4,8 @@ import { connect as connectTls, type SecureContext, type TLSSocket } from 'node:
 import { jitter } from './timing.ts'
 
 const TLS_BYTE = 3
-const DIAL_TIMEOUT_MS = 10_000
 /**
- * Real agents have a CPU each. If a process began thousands of handshakes at once, it would itself make them time out.
+ * Real agents have a CPU each. If a process began thousands of handshakes at once, the server would time them out.
  * Any number may still wait for a slow server.
  */
 const DIALS_PER_TICK = 8
@@ -50,8 +49,8 @@ export class ServerList {
   }
 
   /**
-   * Connects to the first server, without session resumption, as Consul does. Unlike Consul, it does not verify the
-   * server.
+   * Connects to the first server, without session resumption or a deadline for the handshake, as Consul does. Unlike
+   * Consul, it does not verify the server.
    * @param protocol the byte that selects the protocol inside TLS
    */
   async dial(protocol: number): Promise<TLSSocket> {
@@ -59,12 +58,8 @@ export class ServerList {
     await dialTurn()
     return new Promise((resolve, reject) => {
       const socket = connect({ host: '127.0.0.1', port, localAddress: this.#localAddress, noDelay: true })
-      const timer = setTimeout(() => socket.destroy(new Error('dial timeout')), DIAL_TIMEOUT_MS)
       socket.on('error', reject)
-      socket.once('close', () => {
-        clearTimeout(timer)
-        reject(new Error('connection closed during the TLS handshake'))
-      })
+      socket.once('close', () => reject(new Error('connection closed during the TLS handshake')))
       socket.write(Uint8Array.of(TLS_BYTE), (error) => {
         if (error) return
         const secured = connectTls({
@@ -75,7 +70,6 @@ export class ServerList {
         })
         secured.on('error', reject)
         secured.once('secureConnect', () => {
-          clearTimeout(timer)
           secured.write(Uint8Array.of(protocol))
           resolve(secured)
         })
