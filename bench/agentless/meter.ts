@@ -6,7 +6,7 @@ import { loadavg } from 'node:os'
 import { dirname } from 'node:path'
 import { pauseStacks } from '../cost/profile.ts'
 import { clockMs } from '../datacenter/clock.ts'
-import type { Pause, ProbeCommand } from '../datacenter/probe-hook.ts'
+import type { Pause, ProbeCommand, ProbeReply } from '../datacenter/probe-hook.ts'
 import type { Agent } from '../table/agents.ts'
 import { treeCpuMs, treeResidentMb } from '../table/processes.ts'
 import { summarize } from '../table/profile.ts'
@@ -41,7 +41,7 @@ export async function startMeter(agents: Agent[], profilePrefix: string | undefi
 
 async function ask({ child }: Agent, command: ProbeCommand): Promise<Pause> {
   child.send(command)
-  return (await once(child, 'message'))[0] as Pause
+  return ((await once(child, 'message'))[0] as ProbeReply).pause
 }
 
 function writeSummary(base: string, pause: Pause, ms: number): void {

@@ -5,7 +5,7 @@
 import { once } from 'node:events'
 import { parseArgs } from 'node:util'
 import { clockMs } from '../datacenter/clock.ts'
-import type { Pause, ProbeCommand } from '../datacenter/probe-hook.ts'
+import type { Pause, ProbeCommand, ProbeReply } from '../datacenter/probe-hook.ts'
 import { checkoutProduct } from '../datacenter/products.ts'
 import type { Agent } from '../table/agents.ts'
 import { positiveInteger } from '../table/options.ts'
@@ -19,7 +19,7 @@ const { values } = parseArgs({
 
 async function probe({ child }: Agent, command: ProbeCommand): Promise<Pause> {
   child.send(command)
-  return (await once(child, 'message'))[0]
+  return ((await once(child, 'message'))[0] as ProbeReply).pause
 }
 
 await scoped(async (disposables) => {
