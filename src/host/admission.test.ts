@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { Admission } from './admission.ts'
+import { Admission, HANDSHAKES } from './admission.ts'
 import { withScheduler } from './scheduler.ts'
 
 function setup(count: number) {
@@ -40,6 +40,25 @@ suite('admission', () => {
     assert.deepEqual([startedAt(0), startedAt(99), startedAt(100)], [[0, 1], [], [2, 3]])
     leave[0]!()
     assert.deepEqual(startedAt(101), [])
+  })
+
+  test('a handshake keeps its place although others have given up, and its address has a second one', () => {
+    const tasks: (() => void)[] = []
+    let now = 0
+    const host = withScheduler({ now: () => now, soon: (run: () => void) => void tasks.push(run) })
+    const admission = new Admission(host, { ...HANDSHAKES, slots: 1, leaseMs: 1e9 })
+    admission.tryEnter()
+    const claim = { source: 'a', refuse: () => new Error('refused') }
+    const enter = () => admission.enter(assert.fail, claim)
+    const [, ...impatient] = Array.from({ length: 5 }, enter)
+    now = 10_000
+    for (const leave of impatient) leave()
+    assert.ok(admission.isCongested(claim))
+    enter()
+    now = 60_000
+    enter()
+    while (tasks.length > 0) tasks.shift()!()
+    assert.equal(admission.waiting, 3)
   })
 
   test('work starts while other work is overdue', () => {

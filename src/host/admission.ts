@@ -24,6 +24,8 @@ export interface AdmissionLimits {
   /** After this long, a slot goes to the next in line, so that a stalled peer keeps nobody out. Its work continues. */
   readonly leaseMs?: Millis
   readonly waitMsMax?: Millis
+  /** The same in a congested flow; by default `CONGESTED_WAIT_MS`. */
+  readonly congestedWaitMsMax?: Millis
   /** While the weights of the waiting work sum to more, the oldest is refused. It may change. */
   readonly waitingWeightMax?: number
   /** Where work is started; by default `admission`. */
@@ -37,7 +39,12 @@ export interface AdmissionLimits {
  * a crowd would arrive in one event loop tick. A refused agent dials again at once, and thousands of those would leave
  * the thread no time for handshakes, whereas a waiting one costs nothing.
  */
-export const HANDSHAKES = { slots: 16, leaseMs: 50, waitMsMax: 120_000 } satisfies AdmissionLimits
+export const HANDSHAKES = {
+  slots: 16,
+  leaseMs: 50,
+  waitMsMax: 120_000,
+  congestedWaitMsMax: 120_000,
+} satisfies AdmissionLimits
 
 export interface Claim extends Flow {
   readonly signal?: CancelSignal | undefined
@@ -169,7 +176,8 @@ export class Admission {
     const now = this.#host.now()
     // The short deadline could end before the lookup of a valid token.
     const isCongested = claim.verify === undefined && this.#waiting.isCongested(now, claim)
-    const waitMs = isCongested ? CONGESTED_WAIT_MS : (this.#limits.waitMsMax ?? 1000 * WAIT_SECONDS_MAX)
+    const { waitMsMax = 1000 * WAIT_SECONDS_MAX, congestedWaitMsMax = CONGESTED_WAIT_MS } = this.#limits
+    const waitMs = isCongested ? congestedWaitMsMax : waitMsMax
     const ticket: Ticket = { claim, arrivedAt: now, refuseAt: now + waitMs, start, fail }
     this.#waiting.push(now, ticket, claim)
     ticket.stopVerifying = claim.verify?.((identity) => this.#onIdentified(ticket, identity))
