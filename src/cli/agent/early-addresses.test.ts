@@ -10,8 +10,8 @@ import { loadAgentConfig } from './load-config.ts'
 const folder = mkdtempSync(join(tmpdir(), 'early-addresses-'))
 after(() => rmSync(folder, { recursive: true }))
 
-const configOf = (...flags: string[]) => loadAgentConfig({ env: {} }, ['-bind=127.0.0.1', ...flags]).config
-const HTTP = { host: '127.0.0.1', port: 8500 }
+const configOf = (...flags: string[]) => loadAgentConfig({ env: {} }, ['-bind=127.0.0.1', '-http-port=18500', ...flags]).config
+const HTTP = { host: '127.0.0.1', port: 18_500 }
 
 test('a first start opens the addresses of HTTP and HTTPS that clients can know', () => {
   assert.deepEqual(earlyAddresses(configOf('-dev')), [HTTP])
@@ -21,6 +21,10 @@ test('a first start opens the addresses of HTTP and HTTPS that clients can know'
     { host: 'unix:///a', port: 0 },
     { ...HTTP, port: 8501 },
   ])
+})
+
+test('the default port opens only once DNS and gossip are open', () => {
+  assert.deepEqual(earlyAddresses(configOf('-dev', '-http-port=8500')), [])
 })
 
 test('a start that may load state opens none', () => {

@@ -9,8 +9,18 @@ import { withoutCovered } from '../../host/net/wildcard.ts'
 /** Every agent, Consul's too, leaves the first in its data directory. A restored snapshot may leave only the second. */
 const STATE_FILES = ['node-id', 'raft']
 
-/** @returns the addresses of HTTP and HTTPS, or none if the start may have more to do than loading code */
+/**
+ * Consul's Go test SDK picks its ports from here up. Scripts take an open port 8500 to mean that DNS and gossip are open
+ * too.
+ */
+const TEST_PORT_MIN = 10_000
+
+/**
+ * @returns the addresses of HTTP and HTTPS; none unless the agent has a test's port, and its start has nothing to do but
+ * load code
+ */
 export function earlyAddresses({ addresses, ports, dataDir, enrollment, autoConfig }: RuntimeConfig): Address[] {
+  if (ports.http < TEST_PORT_MIN) return []
   const waitsForServers = enrollment !== undefined || autoConfig.client !== undefined
   if (waitsForServers || (dataDir !== '' && STATE_FILES.some((name) => existsSync(join(dataDir, name))))) return []
   // No client can know a port that the system has yet to choose.
