@@ -365,9 +365,25 @@ export class HttpConnection implements ServerConnection, Batched, BodyOwner, Req
     else if (incoming.mode === 'stream') request.chunks!.end()
     else if (incoming.mode === 'collect') {
       request.body = incoming.take() ?? request.body
-      this.#dispatch(request)
+      if (this.#transfers?.hasWaited) this.#dispatchUnlessClosed(request)
+      else this.#dispatch(request)
     }
     return true
+  }
+
+  /**
+   * While a request waits for memory, a close behind it is not read either. Its client may have timed out long ago, and
+   * sent a later write that this one must not overwrite.
+   */
+  #dispatchUnlessClosed(request: Request): void {
+    this.#responding = true
+    const decide = () => {
+      if (this.socket.destroyed) return
+      if (this.#halfClosed) this.#reject(TOO_MUCH_MEMORY)
+      else this.#dispatch(request)
+    }
+    // The socket is polled once between the two.
+    setImmediate(() => setImmediate(() => this.#guard(decide)))
   }
 
   #holdBody({ collectedBytes, dueBytes, isComplete }: IncomingBody): void {

@@ -19,6 +19,8 @@ export interface RequestOwner {
 export class SocketTransfers {
   /** The rest of the request must not be read for now. */
   mustWait = false
+  /** That was so at some time during the current request. */
+  hasWaited = false
   readonly #budgets: Transfers
   readonly #socket: Socket
   readonly #request: ArrivingRequest
@@ -65,9 +67,11 @@ export class SocketTransfers {
   receive(bytes: number, dueBytes: number): void {
     const nextBytes = dueBytes < 0 ? READ_BYTES : Math.min(dueBytes, RESERVED_BYTES_MAX)
     this.mustWait = !this.#budgets.requests.receive(this.#request, this.#headBytes + bytes, nextBytes)
+    this.hasWaited ||= this.mustWait
   }
 
   releaseRequest(): void {
+    this.hasWaited = false
     this.holdHead(0)
   }
 
