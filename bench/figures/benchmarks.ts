@@ -22,7 +22,7 @@ const FAULTS = [
 const EXTREMES = 'mixed-cold,mixed-burst,mixed-server-memory'
 
 const sizing = (agents: number): Benchmark => ({
-  command: `npm run bench -- datacenter --agents ${agents} --product proconsul --only probes,leader,restart`,
+  command: `npm run bench -- datacenter --agents ${agents} --product proconsul --preload --steady 30 --only steady,probes,leader,restart`,
   read: readSizing,
 })
 
