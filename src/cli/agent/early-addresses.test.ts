@@ -10,7 +10,8 @@ import { loadAgentConfig } from './load-config.ts'
 const folder = mkdtempSync(join(tmpdir(), 'early-addresses-'))
 after(() => rmSync(folder, { recursive: true }))
 
-const configOf = (...flags: string[]) => loadAgentConfig({ env: {} }, ['-bind=127.0.0.1', '-http-port=18500', ...flags]).config
+const configOf = (...flags: string[]) =>
+  loadAgentConfig({ env: {} }, ['-bind=127.0.0.1', '-http-port=18500', ...flags]).config
 const HTTP = { host: '127.0.0.1', port: 18_500 }
 
 test('a first start opens the addresses of HTTP and HTTPS that clients can know', () => {
