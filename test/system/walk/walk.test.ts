@@ -1,7 +1,7 @@
 /** The walk over operations (test/sim/walk) on real processes: plain, enrolled, and mixed with other versions. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { suite, test } from 'node:test'
 import { drawPlan } from '../../sim/walk/draw.ts'
 import { formatPlan } from '../../sim/walk/plan.ts'
 import { REGRESSIONS } from '../../sim/walk/regressions.ts'
@@ -12,6 +12,8 @@ import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 
 const NO_RELEASE = previousReleaseMissing()
 const NO_NAMESPACES = namespacesUnavailable()
+/** Each plan has its own network, and mostly waits. One after another, they would outlast the file's deadline. */
+const PLANS_AT_ONCE = 3
 
 function walks(title: string, plan: string, missing: string | false = false): void {
   test(title, { skip: NO_NAMESPACES ?? missing, timeout: 900_000 }, async () => {
@@ -24,33 +26,35 @@ function walks(title: string, plan: string, missing: string | false = false): vo
 
 const everyAgent = (step: string) => ['s2', 's3', 's1', 'c1', 'c2'].map((id) => `${step} ${id}; wait 15`).join('; ')
 
-for (const [title, plan] of Object.entries(REGRESSIONS)) walks(title, plan)
-walks('a seed with encryption at rest', formatPlan(drawPlan(3, ['encryption'])))
-walks(
-  'enrolled agents move, are replaced and restart',
-  'enrolled: put c1 a; kill c2; start c2 new-address; wait 25; stop s2; start s2 new-name empty; wait 30; restart-servers stop 5',
-)
-walks(
-  'an enrolled federation rotates its secrets while machines are off, and removes others',
-  'enrolled dc2: put c1 a; stop c2; kill w1; kill s3; rotate gossip ca gossip ca; start s3 new-address; start w1; start c2 new-address; wait 20; stop c1; remove c1; stop s2; remove s2; rotate ca gossip; start s2; start c1',
-)
-walks(
-  'an upgraded agent returns to a cluster of the previous release, whose servers follow',
-  'all-previous: put c1 a; stop c2; wait 45; upgrade c2; wait 25; upgrade s1; wait 35; upgrade s2; wait 35; upgrade s3',
-  NO_RELEASE,
-)
-walks(
-  'a cluster that the previous release has enrolled is upgraded, goes back, and is upgraded again',
-  `enrolled all-previous: put c1 a; ${everyAgent('upgrade')}; put c2 b; ${everyAgent('downgrade')}; put c1 c; ${everyAgent('upgrade')}; rotate gossip ca`,
-  NO_RELEASE,
-)
-walks(
-  'an agent of the previous release returns long after it has left',
-  'previous: stop c2; wait 45; start c2',
-  NO_RELEASE,
-)
-walks(
-  'an agent of Consul returns long after it has left, and is upgraded',
-  'consul: put c2 a; register c2 healthy; wait 1; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',
-  NO_CONSUL_1_16,
-)
+suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: Number.POSITIVE_INFINITY }, () => {
+  for (const [title, plan] of Object.entries(REGRESSIONS)) walks(title, plan)
+  walks('a seed with encryption at rest', formatPlan(drawPlan(3, ['encryption'])))
+  walks(
+    'enrolled agents move, are replaced and restart',
+    'enrolled: put c1 a; kill c2; start c2 new-address; wait 25; stop s2; start s2 new-name empty; wait 30; restart-servers stop 5',
+  )
+  walks(
+    'an enrolled federation rotates its secrets while machines are off, and removes others',
+    'enrolled dc2: put c1 a; stop c2; kill w1; kill s3; rotate gossip ca gossip ca; start s3 new-address; start w1; start c2 new-address; wait 20; stop c1; remove c1; stop s2; remove s2; rotate ca gossip; start s2; start c1',
+  )
+  walks(
+    'an upgraded agent returns to a cluster of the previous release, whose servers follow',
+    'all-previous: put c1 a; stop c2; wait 45; upgrade c2; wait 25; upgrade s1; wait 35; upgrade s2; wait 35; upgrade s3',
+    NO_RELEASE,
+  )
+  walks(
+    'a cluster that the previous release has enrolled is upgraded, goes back, and is upgraded again',
+    `enrolled all-previous: put c1 a; ${everyAgent('upgrade')}; put c2 b; ${everyAgent('downgrade')}; put c1 c; ${everyAgent('upgrade')}; rotate gossip ca`,
+    NO_RELEASE,
+  )
+  walks(
+    'an agent of the previous release returns long after it has left',
+    'previous: stop c2; wait 45; start c2',
+    NO_RELEASE,
+  )
+  walks(
+    'an agent of Consul returns long after it has left, and is upgraded',
+    'consul: put c2 a; register c2 healthy; wait 1; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',
+    NO_CONSUL_1_16,
+  )
+})
