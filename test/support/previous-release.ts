@@ -24,9 +24,20 @@ export function previousReleaseMissing(release = PREVIOUS_RELEASE): string | fal
 
 /** @returns the path of its `consul` command */
 export function unpackPreviousRelease(folder: string, release = PREVIOUS_RELEASE): string {
+  return unpack(folder, release, ['bin', 'src', 'package.json'])
+}
+
+/** Also bundles it, so that it starts as quickly as an installed one. @returns the path of its `consul` command */
+export function buildPreviousRelease(folder: string): string {
+  const command = unpack(folder, PREVIOUS_RELEASE, ['.'])
+  execFileSync(process.execPath, ['scripts/prepare.ts'], { cwd: folder })
+  return command
+}
+
+function unpack(folder: string, release: string, paths: string[]): string {
   mkdirSync(folder, { recursive: true })
   const archive = join(folder, 'release.tar')
-  execFileSync('git', ['archive', `--output=${archive}`, release, 'bin', 'src', 'package.json'], { cwd: ROOT })
+  execFileSync('git', ['archive', `--output=${archive}`, release, ...paths], { cwd: ROOT })
   execFileSync('tar', ['-xf', archive, '-C', folder])
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'))
   return join(folder, 'bin/consul')

@@ -13,6 +13,8 @@ export interface Span {
   ms: number
 }
 
+export const describe = ({ node, name, addresses, ms }: Span) => `${name} at ${node}: [${addresses}] for ${ms} ms`
+
 export class Answers {
   readonly #resolvers = new Map<string, Launched>()
 

@@ -7,79 +7,21 @@ import assert from 'node:assert/strict'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readPage, sectionOf } from '../../support/pages.ts'
-import { needs } from '../../support/programs.ts'
-import { NO_VAULT } from '../../support/vault.ts'
-import { machinesUnavailable } from '../docs/machines.ts'
-import { Answers, type Span } from './answers.ts'
-import { DATABASE_HOSTS, DATABASES, HOSTS, type Host, SERVERS, Site } from './site.ts'
+import { Answers, describe } from './answers.ts'
+import { Judge } from './judge.ts'
+import { ALL, CLIENTS, HOSTS, type Host, SERVERS, Site, siteUnavailable } from './site.ts'
 
 const TWO_PRIMARIES_MS_MAX = 10_000
-/** Vault's interval between heartbeats, which is longer than that of Redis's probes. */
-const LAPSE_MS_MAX = 5000
 const PRIMARIES = ['primary.postgres', 'primary.redis', 'active.vault']
 const REPLICAS = ['replica.postgres', 'replica.redis', 'standby.vault']
 /** A service on db-1 that stays healthy. */
 const NEIGHBOR = 'neighbor'
-const CLIENTS: Host[] = [...DATABASE_HOSTS, 'web-1']
-const ALL = [...SERVERS, ...CLIENTS]
-
-const skip = (DATABASES === undefined && needs('databases')) || NO_VAULT || machinesUnavailable()
 
 let site: Site
 let answers: Answers
+let judge: Judge
 
 const without = (hosts: Host[], host: Host) => hosts.filter((each) => each !== host)
-const describe = ({ node, name, addresses, ms }: Span) => `${name} at ${node}: [${addresses}] for ${ms} ms`
-
-function resolves(names: string[], host: Host, nodes = CLIENTS): Promise<void> {
-  return site.until(`${names} to be ${host} at ${nodes}`, async () =>
-    nodes.every((node) => names.every((name) => answers.current(node, name) === HOSTS[host])),
-  )
-}
-
-function serversAreHealthy(): Promise<void> {
-  return site.until('three healthy voters', async () => {
-    const health = await site.api<{ FailureTolerance: number }>('GET', 'operator/autopilot/health')
-    return health.FailureTolerance === 1
-  })
-}
-
-/** The sessions that hold the locks of Patroni and Vault, and what those have logged about demotions. */
-async function tenure() {
-  const holder = async (key: string) => (await site.api<[{ Session?: string }]>('GET', `kv/${key}`))[0].Session
-  const grep = `grep -hiE 'demot|leadership lost' /var/log/patroni.log /var/log/vault.log || true`
-  return {
-    patroni: await holder('service/postgres/leader'),
-    vault: await holder('vault/core/lock'),
-    demotions: await Promise.all(DATABASE_HOSTS.map((host) => site.run(host, grep))),
-  }
-}
-
-/** Waits until Patroni on db-1 has finished two more cycles, of which the second began after now. */
-async function patroniCycles(): Promise<void> {
-  const count = async () => Number(await site.run('db-1', `grep -c 'the leader with the lock' /var/log/patroni.log`))
-  const before = await count()
-  await site.until('two cycles of Patroni as the leader', async () => (await count()) >= before + 2)
-}
-
-/**
- * Checks that db-1 stays the primary of all three through the disruption, and that every DNS answer says so.
- * @param mayLapse names that may be absent for a moment
- */
-async function staysPrimary(disrupt: () => Promise<void>, mayLapse: string[] = []): Promise<void> {
-  await resolves(PRIMARIES, 'db-1')
-  const [since, before] = [Date.now(), await tenure()]
-  assert.ok(before.patroni && before.vault)
-  await disrupt()
-  await patroniCycles()
-  const isLapse = ({ name, addresses, ms }: Span) =>
-    mayLapse.includes(name) && addresses.length === 0 && ms < LAPSE_MS_MAX
-  const wrong = answers
-    .spans(CLIENTS, PRIMARIES, since)
-    .filter((span) => `${span.addresses}` !== HOSTS['db-1'] && !isLapse(span))
-  assert.deepEqual({ ...(await tenure()), wrong: wrong.map(describe) }, { ...before, wrong: [] })
-  await resolves(PRIMARIES, 'db-1')
-}
 
 /** The names of primaries that the host's agent would offer its own instances for. It needs no server. */
 async function localRoles(host: Host): Promise<string[]> {
@@ -136,15 +78,15 @@ async function failsOver(t: TestContext, from: Host, to: Host, startOf: (name: s
 async function returnsAsReplica(old: Host, primary: Host): Promise<void> {
   const since = Date.now()
   await site.heal()
-  await resolves(REPLICAS, old)
-  await resolves(PRIMARIES, primary)
+  await judge.resolves(REPLICAS, old)
+  await judge.resolves(PRIMARIES, primary)
   const spans = answers.spans(without(CLIENTS, old), PRIMARIES, since)
   assert.deepEqual(spans.filter(({ addresses }) => `${addresses}` !== HOSTS[primary]).map(describe), [])
   const rows = (host: Host) => site.sql(HOSTS[host], 'SELECT count(*) FROM writes')
   await site.until(`${old} to have all rows`, async () => (await rows(old)) === (await rows(primary)))
 }
 
-suite('PostgreSQL, Redis and Vault on the secured cluster', { skip }, () => {
+suite('PostgreSQL, Redis and Vault on the secured cluster', { skip: siteUnavailable() }, () => {
   before(async () => {
     site = await Site.boot()
     await site.startCluster()
@@ -156,33 +98,31 @@ suite('PostgreSQL, Redis and Vault on the secured cluster', { skip }, () => {
 
   test('the guide gives each primary its name', async () => {
     answers = new Answers(site.machines, CLIENTS, [...PRIMARIES, ...REPLICAS, NEIGHBOR])
+    judge = new Judge(site, answers, PRIMARIES)
     await site.followGuide()
     await site.startVault()
     await site.api('PUT', 'agent/service/register', JSON.stringify({ Name: NEIGHBOR }), 'db-1')
-    await resolves([...PRIMARIES, NEIGHBOR], 'db-1')
-    await resolves(REPLICAS, 'db-2')
+    await judge.resolves([...PRIMARIES, NEIGHBOR], 'db-1')
+    await judge.resolves(REPLICAS, 'db-2')
     await site.sql(HOSTS['db-1'], 'CREATE TABLE writes (id serial)')
-    await serversAreHealthy()
+    await site.serversAreHealthy()
   })
 
   test('consul restart of every agent demotes nothing, and no name disappears', () =>
-    staysPrimary(async () => {
+    judge.staysPrimary(async () => {
       for (const host of ALL) await site.run(host, `CONSUL_HTTP_TOKEN=${await site.token()} consul restart`)
     }))
 
-  test('the restart signal demotes nothing', () => {
-    const restartAll = async () => {
+  test('the restart signal demotes nothing, and no name disappears', () =>
+    judge.staysPrimary(async () => {
       for (const host of ALL) {
         await site.run(host, 'systemctl restart consul')
-        if (SERVERS.includes(host)) await serversAreHealthy()
+        if (SERVERS.includes(host)) await site.serversAreHealthy()
       }
-    }
-    // Unlike `consul restart`, the signal neither pauses the TTL of Vault's check nor hands over a conditional tag.
-    return staysPrimary(restartAll, ['active.vault', 'primary.redis'])
-  })
+    }))
 
   test('rotations of the gossip key and the CA demote nothing', () =>
-    staysPrimary(async () => {
+    judge.staysPrimary(async () => {
       await site.reader.follow(
         sectionOf(readPage('docs/guides/secured-cluster.md'), 'Rotate the gossip key and the CA'),
       )
@@ -191,9 +131,9 @@ suite('PostgreSQL, Redis and Vault on the secured cluster', { skip }, () => {
   test('a killed leader demotes nothing', async () => {
     const address = await site.api<string>('GET', 'status/leader')
     const leader = SERVERS.find((server) => address.startsWith(`${HOSTS[server]}:`))!
-    await staysPrimary(async () => void (await site.run(leader, 'kill -KILL $(cat /run/consul.pid)')))
+    await judge.staysPrimary(async () => void (await site.run(leader, 'kill -KILL $(cat /run/consul.pid)')))
     await site.run(leader, 'systemctl start consul')
-    await serversAreHealthy()
+    await site.serversAreHealthy()
   })
 
   test('a primary that loses only the servers is withdrawn, and its neighbor stays', async (t) => {
@@ -218,11 +158,11 @@ suite('PostgreSQL, Redis and Vault on the secured cluster', { skip }, () => {
 
   test('a primary that loses all machines is withdrawn, and is not named again when it returns', async (t) => {
     t.after(() => site.heal())
-    await resolves(PRIMARIES, 'db-2')
-    await resolves(REPLICAS, 'db-1')
+    await judge.resolves(PRIMARIES, 'db-2')
+    await judge.resolves(REPLICAS, 'db-1')
     const since = await cutPrimary('db-2', without(ALL, 'db-2'))
     // Like Sentinel, the operator waits for some time before promoting the replica.
-    await resolves(['primary.postgres'], 'db-1', ['web-1'])
+    await judge.resolves(['primary.postgres'], 'db-1', ['web-1'])
     await site.run('db-2', `redis-cli -e replicaof ${HOSTS['db-1']} 6379`)
     await site.run('db-1', 'redis-cli -e replicaof no one')
     await failsOver(t, 'db-2', 'db-1', () => since)

@@ -10,17 +10,22 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { MANIFEST } from '../../../scripts/package/platforms.ts'
 import { readPage } from '../../support/pages.ts'
-import { installed } from '../../support/programs.ts'
+import { installed, needs } from '../../support/programs.ts'
 import { openShell, type Shell } from '../../support/shell.ts'
 import { makeUntil } from '../../support/until.ts'
-import { VAULT } from '../../support/vault.ts'
-import { ADDRESSES, debianPackage, type Machines, startMachines } from '../docs/machines.ts'
+import { NO_VAULT, VAULT } from '../../support/vault.ts'
+import { ADDRESSES, debianPackage, type Machines, machinesUnavailable, startMachines } from '../docs/machines.ts'
 
-export const DATABASES = installed('databases', 'bin')
+const DATABASES = installed('databases', 'bin')
 export const HOSTS = { ...ADDRESSES, 'db-1': '10.0.0.31', 'db-2': '10.0.0.32' }
 export type Host = keyof typeof HOSTS
 export const SERVERS: Host[] = ['server-1', 'server-2', 'server-3']
 export const DATABASE_HOSTS: Host[] = ['db-1', 'db-2']
+export const CLIENTS: Host[] = [...DATABASE_HOSTS, 'web-1']
+export const ALL = [...SERVERS, ...CLIENTS]
+
+export const siteUnavailable = () =>
+  (DATABASES === undefined && needs('databases')) || NO_VAULT || machinesUnavailable()
 
 const PACKAGE = `proconsul_${MANIFEST.version}_amd64.deb`
 const COMMAND_MS = 120_000
@@ -103,8 +108,15 @@ export class Site {
     return (await Promise.all(hosts.map(async (host) => `--- ${host}\n${await this.run(host, tail)}`))).join('\n')
   }
 
-  async startCluster(): Promise<void> {
-    writeFileSync(join(this.machines.home, PACKAGE), debianPackage())
+  serversAreHealthy(): Promise<void> {
+    return this.until('three healthy voters', async () => {
+      const health = await this.api<{ FailureTolerance: number }>('GET', 'operator/autopilot/health')
+      return health.FailureTolerance === 1
+    })
+  }
+
+  async startCluster(deb = debianPackage()): Promise<void> {
+    writeFileSync(join(this.machines.home, PACKAGE), deb)
     await this.reader.follow(readPage('docs/guides/secured-cluster.md').split('\n## Register a service\n')[0]!)
     for (const host of DATABASE_HOSTS) {
       await this.reader.must(`scp ${PACKAGE} ${host}:; ssh ${host} dpkg -i ${PACKAGE}`)
@@ -112,13 +124,13 @@ export class Site {
     }
   }
 
-  async followGuide(): Promise<void> {
+  async followGuide(guide = readPage('docs/guides/databases.md')): Promise<void> {
     for (const host of DATABASE_HOSTS) {
       await this.run(host, INSTALL)
       const role = host === 'db-1' ? '' : `--replicaof ${HOSTS['db-1']} 6379`
       await this.run(host, `${DATABASES}/redis-server --daemonize yes --protected-mode no ${role}`)
     }
-    await this.reader.follow(readPage('docs/guides/databases.md'))
+    await this.reader.follow(guide)
   }
 
   async startVault(): Promise<void> {

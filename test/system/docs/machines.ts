@@ -166,5 +166,10 @@ const WORKSTATION_TOOLS = {
  */
 export function debianPackage(): Buffer {
   if (process.env.PROCONSUL_DEB) return readFileSync(process.env.PROCONSUL_DEB)
-  return debianPackageOf(serviceFiles(`#!/bin/sh\nexec '${CONSUL}' "$@"\n`), { Version: '0' })
+  return debianPackageRunning(CONSUL)
+}
+
+/** A package with the real one's unit and scripts, whose `consul` runs the given command. */
+export function debianPackageRunning(command: string): Buffer {
+  return debianPackageOf(serviceFiles(`#!/bin/sh\nexec '${command}' "$@"\n`), { Version: '0' })
 }
