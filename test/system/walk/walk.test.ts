@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { suite, test } from 'node:test'
+import { FILE_TIMEOUT_MS } from '../../../scripts/test/file-deadline.ts'
 import { drawPlan } from '../../sim/walk/draw.ts'
 import { formatPlan } from '../../sim/walk/plan.ts'
 import { REGRESSIONS } from '../../sim/walk/regressions.ts'
@@ -26,7 +27,7 @@ function walks(title: string, plan: string, missing: string | false = false): vo
 
 const everyAgent = (step: string) => ['s2', 's3', 's1', 'c1', 'c2'].map((id) => `${step} ${id}; wait 15`).join('; ')
 
-suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: Number.POSITIVE_INFINITY }, () => {
+suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: FILE_TIMEOUT_MS.other }, () => {
   for (const [title, plan] of Object.entries(REGRESSIONS)) walks(title, plan)
   walks('a seed with encryption at rest', formatPlan(drawPlan(3, ['encryption'])))
   walks(
