@@ -9,7 +9,7 @@ import { SERVICE_HEALTH, type SubscribeEvent } from '../../../model/catalog/subs
 import { GrpcError, makeUnframe } from '../../../wire/grpc/frames.ts'
 import { subscribeEvent } from '../../../wire/grpc/subscribe.ts'
 import { decode } from '../../../wire/protobuf/protobuf.ts'
-import { Publisher } from './publisher.ts'
+import { Publisher, SNAPSHOTS } from './publisher.ts'
 import { Subscriber } from './subscriber.ts'
 
 const later: (() => void)[] = []
@@ -108,6 +108,37 @@ suite('service health subscribers', () => {
     settle()
     assert.deepEqual(summarize(early.events()), ['1 end', '2 +a'])
     assert.deepEqual(summarize(late.events()), ['0 reset', '2 +a', '2 end'])
+  })
+
+  test('of Consul keep their view until the new snapshot is complete', () => {
+    const { publisher, register, settle } = setup()
+    register('a')
+    const peer = makePeer()
+    const access = { authorizer: allowAll, since: 0, isConsulAgent: true }
+    publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, access, peer.self, 1)
+    while (peer.frames.length === 0) later.shift()!()
+    assert.deepEqual(summarize(peer.events()), ['0 reset', '1 +a', '1 end'])
+    register('b')
+    settle()
+    assert.deepEqual(summarize(peer.events()), ['2 +b'])
+  })
+
+  test('of Consul keep their view while a large snapshot waits for its turn', () => {
+    const { publisher, register, settle } = setup()
+    for (let i = 0; i < 200; i++) register(`n${i}`, 'web', 1, ['x'.repeat(1000)])
+    const access = { authorizer: allowAll, since: 0, isConsulAgent: true }
+    const subscribe = ({ self }: ReturnType<typeof makePeer>) =>
+      publisher.subscribe({ topic: SERVICE_HEALTH, service: 'web' }, access, self, 1)
+    const slow = Array.from({ length: SNAPSHOTS.slots }, () => subscribe(makePeer(false)))
+    settle()
+    const peer = makePeer()
+    subscribe(peer)
+    settle()
+    assert.equal(peer.frames.length, 0)
+    slow[0]!()
+    settle()
+    const events = summarize(peer.events())
+    assert.deepEqual([events[0], events.join().match(/\+n/g)?.length, events.at(-1)], ['0 reset', 200, '200 end'])
   })
 
   test('receive changes made during their snapshot as part of it', () => {

@@ -45,8 +45,11 @@ export interface Access {
   authorizer: Authorizer
   /** The least index of a snapshot, so that blocking queries return after a restore or a change of the permissions. */
   since: Index
-  /** The subscriber is an agent of Consul, whose blocking queries do not return for a lower index. */
-  ignoresLowerIndex?: boolean
+  /**
+   * The blocking queries of Consul's agents do not return for a lower index. Those that time out between
+   * `NewSnapshotToFollow` and the end of the snapshot return no instances.
+   */
+  isConsulAgent?: boolean
   /** The permissions have been the same since this index. Without it, no view is resumed. */
   unchangedSince?: Index | undefined
 }
@@ -154,9 +157,10 @@ export class Publisher {
     const reader = new Reader(feed, subscriber, visibility)
     try {
       if (!this.#mayResume(access, index) || !feed.resume(reader, index)) {
-        if (index > 0) subscriber.sendShared(NEW_SNAPSHOT)
+        if (index > 0 && access.isConsulAgent) reader.sendWithSnapshot(NEW_SNAPSHOT)
+        else if (index > 0) subscriber.sendShared(NEW_SNAPSHOT)
         // The servers may have been recovered from the snapshot that this one has loaded at startup.
-        const loadedAt = access.ignoresLowerIndex && feed.index < index ? this.#store.lastRestore?.at : undefined
+        const loadedAt = access.isConsulAgent && feed.index < index ? this.#store.lastRestore?.at : undefined
         feed.load(reader, Math.max(access.since, loadedAt ?? 0))
       }
     } finally {

@@ -67,6 +67,8 @@ export class Reader {
   #output: Output | undefined
   /** The index of the batch in `#output`. */
   #outputIndex: Index = 0
+  /** The beginning of a snapshot, until the rest can follow. `UNADMITTED_BYTES` bounds it. */
+  #withheld: Uint8Array[] | undefined
   #hasSent = false
   #isScheduled = false
 
@@ -84,6 +86,11 @@ export class Reader {
     this.#readIndex = snapshot.applied
     this.#index = indexMin
     this.schedule()
+  }
+
+  /** Puts a frame before the snapshot, and sends neither until the snapshot is complete or admitted. */
+  sendWithSnapshot(frame: Uint8Array): void {
+    this.#withheld = [frame]
   }
 
   resume(link: Link, index: Index): void {
@@ -135,7 +142,7 @@ export class Reader {
 
   stop(): void {
     this.#loading?.leave?.()
-    this.#loading = this.#adapting = this.#link = this.#output = this.subscriber.onWritable = undefined
+    this.#loading = this.#adapting = this.#link = this.#output = this.#withheld = this.subscriber.onWritable = undefined
   }
 
   #run(): void {
@@ -168,9 +175,18 @@ export class Reader {
     } else if (value !== undefined) {
       this.#hasSent = true
       if (loading !== undefined) loading.sentBytes += value.length
-      this.subscriber.sendShared(value)
+      if (this.#withheld !== undefined && loading?.leave === undefined) this.#withheld.push(value)
+      else this.#send(value)
     }
     return true
+  }
+
+  #send(frame: Uint8Array): void {
+    if (this.#withheld !== undefined) {
+      for (const earlier of this.#withheld) this.subscriber.sendShared(earlier)
+      this.#withheld = undefined
+    }
+    this.subscriber.sendShared(frame)
   }
 
   #mayAdapt(): boolean {
@@ -219,7 +235,7 @@ export class Reader {
     if (needed > this.#readIndex) return false
     leave?.()
     this.#loading = this.#link = undefined
-    this.subscriber.sendShared(this.#owner.endOfSnapshot(this.#index))
+    this.#send(this.#owner.endOfSnapshot(this.#index))
     return false
   }
 }

@@ -220,7 +220,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     const access = {
       authorizer: resolved.authorizer,
       since,
-      ignoresLowerIndex: !request.WatchID,
+      isConsulAgent: !request.WatchID,
       unchangedSince: unchangedSince(resolved, store),
     }
     const unsubscribe = source.subscribe(access, subscriber, clientIndex)
