@@ -89,10 +89,18 @@ export function publicIpv6(interfaces: readonly Interface[]): string[] {
   return usable(interfaces.filter((one) => one.family === 6 && !NOT_PUBLIC.check(one.address, 'ipv6')))
 }
 
-/** An interface without a carrier counts only if none is running: an idle bridge must not make the choice ambiguous. */
+/** The names that Docker, Podman and Nomad give their bridges, which have a carrier only while a container runs. */
+const CONTAINER_BRIDGE = /^(docker\d+|docker_gwbridge|br-[\da-f]{12}|(cni-)?podman\d+|nomad)$/
+
+/**
+ * A bridge must not make the choice ambiguous, or an agent would fail to restart once a container runs. So such bridges,
+ * and after them the interfaces without a carrier, count only if there is no other.
+ */
 function usable(interfaces: readonly Interface[]): string[] {
   const running = interfaces.filter(({ link }) => link === undefined)
-  return (running.length > 0 ? running : interfaces.filter(isUp)).map(({ address }) => address)
+  const preferred = running.filter(({ name }) => !CONTAINER_BRIDGE.test(name))
+  const chosen = [preferred, running].find(({ length }) => length > 0) ?? interfaces.filter(isUp)
+  return chosen.map(({ address }) => address)
 }
 
 /** The canonical text of an IP address (RFC 5952), or undefined. */
