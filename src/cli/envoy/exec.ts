@@ -9,6 +9,7 @@ import { once } from 'node:events'
 import { closeSync, openSync, unlinkSync, writeSync } from 'node:fs'
 import { constants, tmpdir } from 'node:os'
 import { delimiter, join, resolve } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { messageOf } from '../../base/message-of.ts'
 import { captureOutput } from '../../host/process/capture.ts'
 import { keepInheritanceAcrossExec } from '../../host/process/inheritance.ts'
@@ -25,6 +26,8 @@ const VERSION_LIMITS = { timeoutMs: 60_000, outputBytesMax: 1 << 20 }
  */
 const HOT_RESTART = /^--(restart-epoch|hot-restart-version|drain-time-s|parent-shutdown-time-s)(=|$)/
 const FORWARDED = ['SIGTERM', 'SIGINT', 'SIGHUP', 'SIGQUIT', 'SIGUSR1'] as const
+const STDIN_ATTEMPTS = 100
+const STDIN_RETRY_MS = 10
 
 /** @returns an absolute path */
 export async function findEnvoy(name: string, env: Io['env']): Promise<string> {
@@ -67,10 +70,8 @@ export async function runEnvoy(
 ): Promise<number> {
   const keepHotRestart = args.some((arg) => HOT_RESTART.test(arg) || arg === '--disable-hot-restart')
   const argv = ['--config-path', '/dev/fd/0', ...(keepHotRestart ? [] : ['--disable-hot-restart']), ...args]
-  // Of the files that Node.js opens, only the standard streams survive execve. A new file gets the lowest free
-  // descriptor.
-  if (process.execve !== undefined) closeSync(0)
-  const fd = unnamedFile(bootstrap)
+  // Of the files that Node.js opens, only the standard streams survive execve.
+  const fd = process.execve === undefined ? unnamedFile(bootstrap) : await replaceStdin(bootstrap)
   if (fd === 0 && process.execve !== undefined) {
     keepInheritanceAcrossExec()
     process.execve(binary, [binary, ...argv], env)
@@ -82,6 +83,20 @@ export async function runEnvoy(
   onSignals(FORWARDED, (signal) => child.kill(signal))
   const [code, signal] = (await once(child, 'exit')) as [number | null, NodeJS.Signals]
   return code ?? 128 + constants.signals[signal]
+}
+
+/**
+ * Node.js has no dup2, but a new file gets the lowest free descriptor. Another thread may take that first, for a moment.
+ * @returns the file's descriptor, which is 0 unless that thread keeps it
+ */
+async function replaceStdin(content: string): Promise<number> {
+  closeSync(0)
+  for (let attempt = 1; ; attempt++) {
+    const fd = unnamedFile(content)
+    if (fd === 0 || attempt === STDIN_ATTEMPTS) return fd
+    closeSync(fd)
+    await sleep(STDIN_RETRY_MS)
+  }
 }
 
 /** The file is unlinked before it is written, and is in memory if the system has /dev/shm. @returns its descriptor */
