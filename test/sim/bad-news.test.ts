@@ -120,6 +120,13 @@ test('a cut agent withdraws what is critical, deregistered or has lost a tag, an
     await dc.becomes('replica.db', true, 45_000)
     await dc.synced()
     assert.notEqual(await dc.send(`GET /v1/session/info/${ID}`), '200 []')
+
+    const { Events } = (await clientOf(send).history.list()).value
+    const ends = Events.filter(({ Type, ServiceID }) => Type === 'check-removed' && ServiceID !== 'old')
+    assert.deepEqual(ends.map(({ ServiceID, Cause }) => [ServiceID, Cause]).sort(), [
+      ['api', ''],
+      ['db', ''],
+    ])
   }))
 
 test('marks survive a change of leader and both kinds of restart during the cut', () =>

@@ -156,7 +156,8 @@ test('each removal has its cause, and the times of failures survive a restart', 
     await external('lease', {
       Check: { CheckID: 'lease', Name: 'lease', ServiceID: 'lease', Status: 'passing', Definition },
     })
-    const lasting = { ...Definition, TTL: '1h' }
+    // It is removed after one TTL, and renewed before that.
+    const lasting = { ...Definition, TTL: '100s' }
     await external('sick', {
       Check: {
         CheckID: 'sick',
@@ -180,6 +181,7 @@ test('each removal has its cause, and the times of failures survive a restart', 
     await leaving.terminate()
     failing.crash()
     await dc.sleep(60_000)
+    assert.match(await dc.send('PUT /v1/catalog/renew/sick?node=x&status=critical'), /^200/)
     await dc.send('PUT /v1/agent/force-leave/failing?prune')
     await dc.sleep(240_000)
 

@@ -224,7 +224,9 @@ class Derivation {
     if (event.Type === 'maintenance-started') event.Reason = this.#text(check.Notes, OUTPUT_CHARS_MAX)
     if (event.Type.startsWith('drain-')) this.#describeDrain(event, check)
     if (check.ServiceID === '') setAffected(event, this.#servicesOn(Node, PeerName))
-    if (after === undefined) this.#explain(event, cause)
+    // A mark ends when its agent has synced or reports otherwise, which nobody has requested.
+    const isEndOfMark = markKindOf(CheckID) !== undefined && !this.#losesTarget(check)
+    if (after === undefined && !isEndOfMark) this.#explain(event, cause)
   }
 
   #typeOf(check: HealthCheck, remains: boolean): EventType {
