@@ -8,6 +8,7 @@ import { checkDnsPort, checkForwarding, type DnsListeners } from './name/host.ts
 import { explainWithPlainApi } from './name/plain-api.ts'
 import { readLog, withRefusal } from './name/refusals.ts'
 import { readRegistrations, withRemovals } from './name/removals.ts'
+import { checkServiceTokens } from './name/service-tokens.ts'
 
 export { formatExplanation } from './name/format.ts'
 export { dnsTokenCommands } from './name/token-commands.ts'
@@ -57,7 +58,7 @@ export async function explainName(consul: Consul, name: string, options: NameOpt
   }
   if (CatalogError !== undefined) report.Unchecked.push({ Subject: 'the catalog', Reason: CatalogError })
   const { signal } = options
-  const [closedPort, forwarding, tags, history, log] = await Promise.all([
+  const [closedPort, forwarding, tags, history, log, refusedTokens] = await Promise.all([
     consul.agent.self({ signal }).then(
       ({ DebugConfig }) => checkDnsPort((DebugConfig ?? {}) as DnsListeners, signal),
       () => undefined,
@@ -66,9 +67,11 @@ export async function explainName(consul: Consul, name: string, options: NameOpt
     checkConditionalTags(consul, report.Explanation, signal),
     readRegistrations(consul, report.Explanation, signal),
     readLog(consul, report.Explanation, signal),
+    checkServiceTokens(consul, report.Explanation, signal),
   ])
   report.Findings = withRemovals(report.Findings, report.Explanation, history.events, Date.now(), history.returned)
   report.Findings = withRefusal(report.Findings, report.Explanation.Lookup.Target, log)
+  report.Findings.unshift(...refusedTokens)
   if (closedPort !== undefined) report.Findings.unshift(closedPort)
   return {
     ...report,

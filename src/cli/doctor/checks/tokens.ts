@@ -14,7 +14,7 @@ const UNKNOWN_NODE = 'the cluster does not know this node'
 const EXPIRY_WARNING_MS = 7 * 86_400_000
 
 /** @returns what is wrong with a token, to follow "its agent token"; undefined if nothing is, or it is not known */
-function problemOf({ Source, Status, Lacks, AccessorID }: TokenState): string | undefined {
+export function problemOf({ Source, Status, Lacks, AccessorID }: TokenState): string | undefined {
   if (Status === 'not-found') return 'was deleted, has expired or never existed'
   if (Lacks.length === 0) return undefined
   if (AccessorID.startsWith('agent-recovery:'))
@@ -22,7 +22,7 @@ function problemOf({ Source, Status, Lacks, AccessorID }: TokenState): string | 
   return Source === 'anonymous' ? 'is not set' : `lacks ${Lacks.join(' and ')}`
 }
 
-function evidenceOf({ Source, AccessorID, Lacks }: TokenState): string[] {
+export function evidenceOf({ Source, AccessorID, Lacks }: TokenState): string[] {
   if (Source === 'anonymous') return [`the anonymous token is used instead, and lacks ${Lacks.join(' and ')}`]
   const origin = Source === 'service' ? "the service's own token" : `acl.tokens.${Source}`
   return [
@@ -141,13 +141,17 @@ export const serviceTokens: Check = function* (facts) {
       }
     }
     for (const { Service, IsConfigured, Token } of DeniedServices.filter((each) => !sharing.includes(each))) {
-      const use = IsConfigured
-        ? 'put it in "token" of the service\'s definition, and run "consul reload"'
-        : 'register the service again with it'
-      const Remedy = `Create a token with "${shell`consul acl token create -service-identity=${Service}`}", ${IsConfigured ? '' : 'and '}${use}.`
+      const Remedy = ownTokenRemedy(Service, IsConfigured)
       yield { ...base, Summary: summary(Service, Token), Evidence: evidenceOf(Token), Remedy }
     }
   }
+}
+
+export function ownTokenRemedy(service: string, isConfigured: boolean): string {
+  const use = isConfigured
+    ? 'put it in "token" of the service\'s definition, and run "consul reload"'
+    : 'and register the service again with it'
+  return `Create a token with "${shell`consul acl token create -service-identity=${service}`}", ${use}.`
 }
 
 export const replicationTokens: Check = function* (facts, explained) {

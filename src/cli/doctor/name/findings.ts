@@ -63,7 +63,8 @@ export function findingsOf(
     drafts.push({ ...draft, Evidence: [...(draft.Evidence ?? []), ...(error === undefined ? [] : [error])] })
   } else if (Groups.length === 0 && explanation.MissingPermissions.length > 0) {
     const Summary = `This token may read nothing that ${explanation.Name} could refer to.`
-    drafts.push({ Severity: 'warning', Check: 'dns-not-visible', Summary, Remedy: 'Use a token that may read more.' })
+    const Remedy = 'Set CONSUL_HTTP_TOKEN to a token that may read the service and its nodes.'
+    drafts.push({ Severity: 'warning', Check: 'dns-not-visible', Summary, Remedy })
   }
   // These problems affect all instances alike.
   if (Problem !== 'unknown-token' && Problem !== 'inexpressible-name') {

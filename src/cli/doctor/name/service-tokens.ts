@@ -1,0 +1,36 @@
+/** Finds this agent's instances of a service whose token the servers refuse, so that the catalog keeps an old status. */
+import type { Consul, DnsExplanation } from '../../../api/index.ts'
+import { escapeControls } from '../../../base/text/controls.ts'
+import { fold } from '../../../base/text/text.ts'
+import { evidenceOf, ownTokenRemedy, problemOf } from '../checks/tokens.ts'
+import type { Finding } from '../finding.ts'
+
+const READ_MS = 5_000
+
+/** The agent's full report is slow, so it is read only if an instance of this agent is left out of the answer. */
+export async function checkServiceTokens(
+  consul: Consul,
+  { Lookup, Agent, Groups }: DnsExplanation,
+  signal: AbortSignal,
+): Promise<Finding[]> {
+  const isOwnService = Lookup.Kind === 'service' && Lookup.Peer === '' && Lookup.Datacenter === Agent.Datacenter
+  const leftOut = Groups.flatMap(({ InAnswer, Reason, Instances }) =>
+    InAnswer || Reason === 'not-synced' ? [] : Instances,
+  )
+    .filter(({ Node }) => fold(Node) === fold(Agent.Node))
+    .map(({ ID }) => ID)
+  if (!isOwnService || leftOut.length === 0) return []
+  const found = await consul.agent.diagnostics({ signal, timeoutMs: READ_MS }).catch(() => undefined)
+  return (found?.Agent.DeniedServices ?? [])
+    .filter(({ ID }) => leftOut.includes(ID))
+    .map(({ ID, Service, IsConfigured, Token }) => ({
+      Severity: Groups.some(({ InAnswer }) => InAnswer) ? 'warning' : 'critical',
+      Check: 'service-token',
+      Summary: escapeControls(
+        `The catalog's status of ${ID} cannot be updated, because its token ${problemOf(Token)}.`,
+      ),
+      Evidence: evidenceOf(Token).map(escapeControls),
+      Remedy: escapeControls(ownTokenRemedy(Service, IsConfigured)),
+      Manual: 'guides/troubleshooting.md#my-service-is-not-in-dns',
+    }))
+}
