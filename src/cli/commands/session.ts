@@ -131,7 +131,8 @@ async function withLocks(
       if (isHolderList(pair)) semaphores.set(Key, holdersOf(pair))
       if (!Session) continue
       // A contender locks a key of its own while it still waits for a slot.
-      const holders = Flags === SEMAPHORE_FLAGS ? semaphores.get(Key.replace(/[^/]*$/, LOCK_KEY)) : undefined
+      const folder = Key.slice(0, Key.lastIndexOf('/') + 1)
+      const holders = Flags === SEMAPHORE_FLAGS ? semaphores.get(folder + LOCK_KEY) : undefined
       if (holders === undefined || holders[Session]) locks.get(Session)?.push(Key)
     }
   } catch (error) {

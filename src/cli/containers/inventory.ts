@@ -127,5 +127,5 @@ export class Inventory {
 }
 
 function summaryOf({ Names, State, Status = '' }: Listed): string {
-  return JSON.stringify([Names, State, /\((.*)\)/.exec(Status)?.[1]])
+  return JSON.stringify([Names, State, /^[^(]*\((.*)\)/.exec(Status)?.[1]])
 }

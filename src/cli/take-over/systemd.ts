@@ -107,7 +107,7 @@ async function withDependents(units: readonly string[]): Promise<string[]> {
 }
 
 function unitOnDisk(unit: string): UnitState {
-  const names = [...new Set([unit, unit.replace(/@.*\./, '@.')])]
+  const names = [...new Set([unit, unit.replace(/^([^@]*)@.*\./, '$1@.')])]
   const candidates = names.flatMap((name) => UNIT_FOLDERS.map((folder) => join(folder, name)))
   const file = candidates.find((path) => existsSync(path))
   const dropIns = new Map<string, string>()
