@@ -20,6 +20,7 @@ import {
   renameSync,
   rmdirSync,
   rmSync,
+  type Stats,
   statSync,
   symlinkSync,
   unlinkSync,
@@ -125,6 +126,11 @@ export function makeDataDir(path: string, { uid, gid }: Plan['owner']): void {
   makeFolder(path)
   chownSync(path, uid, gid)
   chmodSync(path, DATA_FOLDER)
+}
+
+export function restoreAccess(path: string, { uid, gid, mode }: Stats): void {
+  chownSync(path, uid, gid)
+  chmodSync(path, mode)
 }
 
 /** Removes the directory, unless it is a link or a mount point. */

@@ -1,5 +1,6 @@
 /** Finds the running agents of Consul and Proconsul in /proc (proc(5)). A process may exit while it is read. */
 import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
+import { basename } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
 import type { RunningAgent } from './facts.ts'
 import { environmentOf } from './unit-file.ts'
@@ -36,14 +37,18 @@ function readAgent(pid: number): RunningAgent | undefined {
   // Proconsul sets its title, which joins the arguments.
   const hasOurTitle = /^consul agent( |$)/.test(argv[0] ?? '')
   if (argv[1] !== 'agent' && !hasOurTitle) return undefined
-  const open = readdirSync(`/proc/${pid}/fd`).flatMap(
-    (fd) => attempt(() => readlinkSync(`/proc/${pid}/fd/${fd}`)) ?? [],
-  )
+  const isInContainer = fileIdOf(`/proc/${pid}/root`) !== fileIdOf('/')
+  const open = readdirSync(`/proc/${pid}/fd`).flatMap((fd) => {
+    const link = `/proc/${pid}/fd/${fd}`
+    const path = attempt(() => readlinkSync(link))
+    // A container may have a file of its own under the same path as this machine.
+    return path === undefined || (isInContainer && fileIdOf(link) !== fileIdOf(path)) ? [] : path
+  })
   const dataDirBy = (file: RegExp) => open.find((path) => file.test(path))?.replace(file, '')
   const path = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, '')
   const dataDir = dataDirBy(PROCONSUL_FILE) ?? dataDirBy(CONSUL_FILE)
   // Nomad and Vault have agents too.
-  if (dataDir === undefined && !hasOurTitle && !/consul[^/]*$/.test(path)) return undefined
+  if (dataDir === undefined && !hasOurTitle && !basename(path).includes('consul')) return undefined
   const status = read('status')
   const field = (name: string) => new RegExp(`^${name}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0'
   const mayBind = (set: string) => (BigInt(`0x${field(set)}`) & CAP_NET_BIND_SERVICE) !== 0n
@@ -59,7 +64,7 @@ function readAgent(pid: number): RunningAgent | undefined {
     path,
     fileId: fileIdOf(`/proc/${pid}/exe`) ?? '',
     dataDir,
-    isInContainer: fileIdOf(`/proc/${pid}/root`) !== fileIdOf('/'),
+    isInContainer,
     hasFileCapability: owner.uid !== 0 && mayBind('CapEff') && !mayBind('CapAmb'),
   }
 }

@@ -2,7 +2,7 @@
  * Carries out a plan (plan.ts). Up to the record of the phase `switched`, a failure brings Consul back. From then on
  * that holds only for a client agent: a server may have voted, and Consul's data would not know of that.
  */
-import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { mkdtempSync, realpathSync, rmSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { migrateDataDir } from '../../agent/operations/migrate/migrate.ts'
@@ -133,7 +133,7 @@ async function checkConsul(session: Session, plan: Plan, health: Health, isDryRu
 async function checkProconsul(session: Session, facts: Subject, plan: Plan, config: RuntimeConfig): Promise<void> {
   if (!plan.hasSystemd) return
   const { newDir } = plan
-  const isThere = existsSync(newDir)
+  const before = statSync(newDir, { throwIfNoEntry: false })
   let dataDir: string | undefined
   try {
     const program = files.stageProconsul(plan)
@@ -147,7 +147,8 @@ async function checkProconsul(session: Session, facts: Subject, plan: Plan, conf
     session.io.err(`Warning: ${reason}`)
   } finally {
     rmSync(stagedExecutable(plan.executable), { force: true })
-    if (dataDir !== undefined && (dataDir !== newDir || !isThere)) files.discardDataDir(dataDir)
+    if (dataDir !== undefined && (dataDir !== newDir || before === undefined)) files.discardDataDir(dataDir)
+    if (before !== undefined) files.restoreAccess(newDir, before)
   }
 }
 

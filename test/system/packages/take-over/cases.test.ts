@@ -1,6 +1,7 @@
 /** Take-overs of unusual units and clusters, and those that must be refused while Consul still runs. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { runningAgents } from '../../../../src/cli/take-over/processes.ts'
 import { HASHICORP_PACKAGE, PACKAGE_FILE, ZIP_IN_USR_LOCAL as ZIP } from '../layouts/index.ts'
 import { systemdUnavailable } from '../systemd-machine.ts'
 import { INSTALL, LOCAL, openScene, PACKAGE, PEER, type Scene, until } from './scene.ts'
@@ -69,6 +70,9 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     await sh(`rm ${OVERRIDE}`)
     await isRefused(scene, `${FROM_ZIP} ${ZIP.dataDir} /srv/small`, /1 MB free/)
     await isRefused(scene, `${FROM_ZIP} ${ZIP.dataDir} /etc`, /not empty/)
+    await sh('install -d -m 700 /srv/empty')
+    await scene.succeeds(`${FROM_ZIP} -dry-run ${ZIP.dataDir} /srv/empty`)
+    assert.match(await sh('stat -c "%U %a" /srv/empty'), /^root 700/)
 
     await sh(
       `curl -sSf -X PUT -d '{"MinQuorum":3,"CleanupDeadServers":false}' ${PEER}/operator/autopilot/configuration`,
@@ -80,6 +84,14 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     assert.equal(await scene.pid(), before)
     await peers[1]!.start()
     await serves('consul')
+  })
+
+  test("does not mistake a container's data directory for that of its host", async (t) => {
+    await (await openScene(t, ZIP, 'client agent')).serves('consul')
+    // Seen from here, the machine is a container.
+    const contained = runningAgents().filter(({ isInContainer }) => isInContainer)
+    assert.notEqual(contained.length, 0)
+    assert.ok(!contained.some(({ dataDir }) => dataDir === ZIP.dataDir))
   })
 
   test('of three secured servers at once stops one at a time, without a token', async (t) => {
