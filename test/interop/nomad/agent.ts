@@ -15,10 +15,10 @@ export const NOMAD = process.env.REAL_NOMAD || installed('vault-nomad', 'bin/nom
 /** For the `skip` option of tests. */
 export const NO_NOMAD = NOMAD === undefined && needs('vault-nomad')
 
-/** What Nomad's documentation asks for. */
+/** As in docs/guides/integrations.md. */
 const CLIENT_RULES = `
   agent_prefix "" { policy = "read" }
-  node_prefix "" { policy = "write" }
+  node_prefix "" { policy = "read" }
   service_prefix "" { policy = "write" }`
 export const SERVER_RULES = `${CLIENT_RULES}
   acl  = "write"

@@ -6,7 +6,7 @@ import { gunzipSync } from 'node:zlib'
 import { type HttpsDatacenter, startHttpsDatacenter } from '../../support/https-datacenter.ts'
 import { initProject, NO_TOFU } from './opentofu.ts'
 
-const STATE_RULES = 'key_prefix "state/" { policy = "write" }\nsession_prefix "" { policy = "write" }'
+const STATE_RULES = 'key_prefix "state/" { policy = "write" }\nsession "dc1-client" { policy = "write" }'
 const PROVIDER_RULES = `
   acl  = "write"
   mesh = "write"

@@ -7,12 +7,11 @@ import { startHttpsDatacenter } from '../../support/https-datacenter.ts'
 import { makeUntil } from '../../support/until.ts'
 import { NO_VAULT, startVaultNode, type VaultServer } from '../../support/vault.ts'
 
-/** What Vault's documentation asks for. */
+/** As in docs/guides/integrations.md. */
 const VAULT_RULES = `
   key_prefix "vault/" { policy = "write" }
   service "vault" { policy = "write" }
-  agent_prefix "" { policy = "read" }
-  session_prefix "" { policy = "write" }`
+  session_prefix "dc1-client" { policy = "write" }`
 const DNS_RULES = 'service "vault" { policy = "read" }\nnode_prefix "" { policy = "read" }'
 const ANONYMOUS = '00000000-0000-0000-0000-000000000002'
 const NOT_LONG = process.env.PROCONSUL_LONG_TESTS === undefined && 'needs PROCONSUL_LONG_TESTS=1'

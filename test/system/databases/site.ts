@@ -31,12 +31,11 @@ const PACKAGE = `proconsul_${MANIFEST.version}_amd64.deb`
 const COMMAND_MS = 120_000
 const WAIT_MS = 120_000
 
-/** What Vault's documentation asks for. */
+/** As in docs/guides/integrations.md. */
 const VAULT_RULES = `
   key_prefix "vault/" { policy = "write" }
   service "vault" { policy = "write" }
-  agent_prefix "" { policy = "read" }
-  session_prefix "" { policy = "write" }`
+  session_prefix "db-" { policy = "write" }`
 
 /** What the guide expects of a machine. The stand-in for systemctl passes other units than Consul's to /usr/bin. */
 const INSTALL = `
