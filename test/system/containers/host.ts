@@ -41,7 +41,7 @@ systemctl start podman.socket`
  */
 const PIN_PODMAN_BRIDGE = `
 podman run --detach --name=anchor web
-ip link set podman0 address 02:00:00:00:00:01`
+ip link set "$(podman network inspect --format='{{.NetworkInterface}}' podman)" address 02:00:00:00:00:01`
 
 /** Containers outlast a restart of the engine. */
 const KEEP_DOCKER_CONTAINERS = `

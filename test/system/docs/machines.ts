@@ -42,7 +42,10 @@ for shared; do
   shared=$(realpath "$shared")
   mkdir -p "root$shared"
   parent=$shared
-  while parent=\${parent%/*}; [ -n "$parent" ]; do chmod a+x "root$parent"; done
+  while parent=\${parent%/*}; [ -n "$parent" ]; do
+    # A parent may be in a directory that is already shared, and so read-only.
+    find "root$parent" -maxdepth 0 ! -perm -111 -exec chmod a+x {} +
+  done
   mount --bind -o ro "$shared" "root$shared"
 done
 rm -rf root/etc/resolv.conf root/etc/apt/sources.list* root/var/lib/man-db/auto-update
@@ -53,8 +56,6 @@ echo "$pid"
 # Not the last command, which the shell would exec: as PID 1, it must stay to reap orphans.
 cat
 exit`
-/** By default, the programs are inside the checkout. */
-const SHARED = PROGRAMS.startsWith(`${ROOT}/`) ? [ROOT] : [ROOT, PROGRAMS]
 export const NAMESPACES = ['--mount', '--net', '--uts', '--pid', '--fork', '--kill-child']
 
 /** The workstation keeps this machine's files, except for its resolver's. */
@@ -129,7 +130,7 @@ export async function startMachines(addresses: Record<string, string>): Promise<
     for (const [name, address] of Object.entries(addresses)) {
       const disk = join(folder, name)
       mkdirSync(disk)
-      const pid = await boot([...NAMESPACES, 'sh', '-c', BOOT, disk, name, ...SHARED])
+      const pid = await boot([...NAMESPACES, 'sh', '-c', BOOT, disk, name, ROOT, PROGRAMS])
       const enter = ['-t', pid, '--mount', '--net', '--uts', '--pid', 'chroot', join(disk, 'root')]
       const login = ['env', '-i', '-C', '/root', 'PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin']
       commands.set(name, ['nsenter', ...enter, ...login])

@@ -30,7 +30,7 @@ echo $! >/run/consul.pid
 
 # The unit has Type=notify, and the agent notifies systemd when it has joined, or at once if it has nobody to join.
 ready='Consul agent running'
-if grep -qs '^retry_join' /etc/consul.d/*.hcl; then ready='(LAN) joined'; fi
+if grep -qs '^retry_join *=.*"' /etc/consul.d/*.hcl; then ready='(LAN) joined'; fi
 until grep -q "$ready" $log; do
   kill -0 $! 2>/dev/null || { cat $log >&2; exit 1; }
   sleep 0.1

@@ -58,5 +58,8 @@ export async function bootDocker(shared: string[]): Promise<DockerMachine> {
 export async function connectMachines(...ends: [[SystemdMachine, string], [SystemdMachine, string]]): Promise<void> {
   const [one, other] = ends.map(([{ enter }]) => /--target=(\d+)/.exec(enter.join(' '))![1])
   execFileSync('ip', `link add eth0 netns ${one} type veth peer name eth0 netns ${other}`.split(' '))
-  for (const [machine, address] of ends) await machine.sh(`ip addr add ${address}/24 dev eth0; ip link set eth0 up`)
+  // Without the broadcast address, systemd-networkd can set the address again and again after a reboot. That flood of
+  // events makes systemd-resolved miss other links.
+  for (const [machine, address] of ends)
+    await machine.sh(`ip addr add ${address}/24 broadcast + dev eth0; ip link set eth0 up`)
 }

@@ -27,7 +27,9 @@ const UPGRADE = 'dpkg --install /mnt/2.deb'
 const PURGE = 'dpkg --purge proconsul'
 
 /** The operator began with the packaged file, and left its first line. */
-const VOLUME = `mkdir -p /srv/config /srv/data
+/** It hides what this machine has in /srv. */
+const VOLUME = `mount -t tmpfs -o mode=755 none /srv
+mkdir -p /srv/config /srv/data
 printf '# Made by the package proconsul\\nencrypt = "mine"\\n' > /srv/config/consul.hcl
 echo MINE=1 > /srv/config/consul.env
 echo mine > /srv/data/node-id`

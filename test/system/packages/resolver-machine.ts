@@ -13,6 +13,8 @@ export const UPSTREAM = '10.0.0.2'
 /** The upstream server's answer for example.com, old.corp.internal and all names below them. It knows no others. */
 export const OTHER_ADDRESS = '192.0.2.80'
 const WAIT_MS = 60_000
+const DIAGNOSE = `ip -brief address; resolvectl || true
+for unit in consul consul-dns dnsmasq systemd-resolved; do journalctl --unit=$unit --lines=12; done`
 
 const unpack = (programs: string) =>
   `tar -C '${programs}' -c bin etc lib usr | tar -C / -x --keep-directory-symlink --skip-old-files`
@@ -56,6 +58,8 @@ export async function bootResolverMachine(): Promise<ResolverMachine> {
     await makeUntil(WAIT_MS, () => output)(`${script} to show ${pattern}`, async () => {
       output = await machine.sh(script).catch((error) => String(error.stderr))
       return pattern.test(output)
+    }).catch(async (error: Error) => {
+      throw new Error(`${error.message}\n${await machine.sh(DIAGNOSE)}`)
     })
   }
   return Object.assign(machine, { neighbor, shows, stop })
