@@ -45,9 +45,16 @@ async function startClient(t: TestContext, server: AgentProcess, hcl = ''): Prom
   return client
 }
 
-/** The burst of `request_limits` is ten times the rate, which would cover a whole rehearsal of this small state. */
+/**
+ * The burst of `request_limits` is ten times the rate, which would cover a whole rehearsal of this small state. A new
+ * server grants it more than once, so this goes on until a pause has restored only a part of it.
+ */
 async function useUpBurst(server: AgentProcess): Promise<void> {
-  for (let status = 200; status === 200; ) ({ status } = await server.http('GET', '/v1/catalog/nodes?stale'))
+  for (; ; await sleep(1500)) {
+    let served = 0
+    while ((await server.http('GET', '/v1/catalog/nodes?stale')).status === 200) served += 1
+    if (served < 150) return
+  }
 }
 
 const run = (agent: AgentProcess, args: string[], ...rest: string[]) =>

@@ -19,7 +19,20 @@ export type Rows = Map<string, Row>
 export const json = (value: unknown) =>
   JSON.stringify(value ?? null, (_, each: unknown) => (typeof each === 'bigint' ? Number(each) : each))
 
+/**
+ * The leader removes a node that was registered like a former server. If that happens between two of the reads, its
+ * sessions would seem to have ended without it, so the reads are repeated.
+ */
 export async function rowsOf(world: World, rules: Pick<Rules, 'may'>): Promise<Rows> {
+  const nodes = async () => json((await world.call('Catalog.ListNodes', {})).Nodes)
+  for (;;) {
+    const before = await nodes()
+    const rows = await readRows(world, rules)
+    if ((await nodes()) === before) return rows
+  }
+}
+
+async function readRows(world: World, rules: Pick<Rules, 'may'>): Promise<Rows> {
   const rows: Rows = new Map()
   const add = (key: string, value: unknown, writable: boolean, extra?: Partial<Row>) =>
     rows.set(key, { text: json(value), writable, ...extra })

@@ -86,7 +86,7 @@ async function returnsAsReplica(old: Host, primary: Host): Promise<void> {
   await site.until(`${old} to have all rows`, async () => (await rows(old)) === (await rows(primary)))
 }
 
-suite('PostgreSQL, Redis and Vault on the secured cluster', { skip: siteUnavailable() }, () => {
+suite('PostgreSQL, Redis and Vault on the secured cluster', { skip: siteUnavailable(), timeout: 1_200_000 }, () => {
   before(async () => {
     site = await Site.boot()
     await site.startCluster()
