@@ -1,7 +1,8 @@
 /**
- * `npm run bench -- database [--runs N]`: for how long PostgreSQL under Patroni takes no writes when the leading server
- * is killed, with Proconsul and with Consul 1.16.4. ../README.md has the method.
+ * `npm run bench -- database [--runs N] [--json FILE]`: for how long PostgreSQL under Patroni takes no writes when the
+ * leading server is killed, with Proconsul and with Consul 1.16.4. ../README.md has the method.
  */
+import { writeFileSync } from 'node:fs'
 import { availableParallelism, cpus, loadavg } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -12,7 +13,12 @@ import { formatTable } from '../table/report.ts'
 import { stageCheckout } from '../table/stage.ts'
 import type { Result } from './scenario.ts'
 
-const { values } = parseArgs({ options: { runs: { type: 'string', default: '3' } } })
+export interface Row extends Result {
+  product: string
+  run: number
+}
+
+const { values } = parseArgs({ options: { runs: { type: 'string', default: '3' }, json: { type: 'string' } } })
 const runs = positiveInteger('runs', values.runs)
 const consul = process.env.REAL_CONSUL_1_16
 if (!consul) throw new Error('Consul 1.16.4 is needed: set REAL_CONSUL_1_16 to its path')
@@ -22,16 +28,24 @@ if (process.getuid?.() !== 0) throw new Error('namespaces need root')
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(1))
 
 const products = Object.entries({ Proconsul: await stageCheckout(), Consul: consul })
-const rows = [['product', 'run', 'no writes by name, s', 'no writes by address, s', 'demotions', 'no leader, s']]
+const rows: Row[] = []
 for (let run = 1; run <= runs; run++) {
-  for (const [product, command] of products) {
+  const measuring = products.map(async ([product, command]) => {
     const result = await runScenario<Result>(join(import.meta.dirname, 'scenario.ts'), { command })
-    const writes = [result.byName, result.byAddress].map(
-      ({ totalSeconds, unresolved }) => `${unresolved ? 'over ' : ''}${totalSeconds.toFixed(1)}`,
-    )
-    rows.push([product, String(run), ...writes, String(result.demotions), result.electionSeconds.toFixed(1)])
-    console.error(`${product}, run ${run}: done`)
-  }
+    return { product, run, ...result }
+  })
+  rows.push(...(await Promise.all(measuring)))
+  console.error(`run ${run}: done`)
 }
-console.log(formatTable(rows, true))
+if (values.json) writeFileSync(values.json, `${JSON.stringify({ rows }, undefined, 2)}\n`)
+
+function cellsOf({ product, run, byName, byAddress, demotions, electionSeconds }: Row): string[] {
+  const writes = [byName, byAddress].map(
+    ({ totalSeconds, unresolved }) => `${unresolved ? 'over ' : ''}${totalSeconds.toFixed(1)}`,
+  )
+  return [product, String(run), ...writes, String(demotions), electionSeconds.toFixed(1)]
+}
+
+const head = ['product', 'run', 'no writes by name, s', 'no writes by address, s', 'demotions', 'no leader, s']
+console.log(formatTable([head, ...rows.map(cellsOf)], true))
 console.log(`${availableParallelism()} × ${cpus()[0]?.model}, load average ${loadavg()[1]!.toFixed(1)}`)

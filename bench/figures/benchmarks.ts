@@ -1,4 +1,5 @@
 /** The benchmarks whose results the manual shows, and how their output becomes a recording. */
+import type { Row as DatabaseRow } from '../database/run.ts'
 import type { Run as DatacenterRun } from '../datacenter/report.ts'
 import type { Row as FailoverRow } from '../failover/report.ts'
 import type { Options as OverloadOptions, Result as OverloadResult } from '../overload/measure.ts'
@@ -36,6 +37,7 @@ export const BENCHMARKS: Record<string, Benchmark> = {
   },
   extremes: { command: `npm run bench -- --rows ${EXTREMES} --pairs 3 --floor`, times: 3, read: readTable },
   failover: { command: `npm run bench -- failover --runs 3 --parallel 6 --only ${FAULTS.join()}`, read: readFailover },
+  database: { command: 'npm run bench -- database --runs 3', read: readDatabase },
   datacenter: {
     command:
       'npm run bench -- datacenter --agents 2000 --steady 20 --timeout 600 --only steady,probes,removal,deployment,leader',
@@ -101,6 +103,15 @@ function readFailover({ rows }: { rows: FailoverRow[] }): Pairs[] {
   const [consul, proconsul] = byProduct(rows)
   const runs = Math.max(...rows.map(({ results }) => results.length))
   return Array.from({ length: runs }, (_, run) => pairsOf(entries(consul, run), entries(proconsul, run)))
+}
+
+function readDatabase({ rows }: { rows: DatabaseRow[] }): Pairs[] {
+  const entries = ({ product, byName, demotions, electionSeconds }: DatabaseRow): Entry[] => {
+    if (byName.unresolved) throw new Error(`the database's writes did not resume with ${product}`)
+    return Object.entries({ writes: byName.totalSeconds, demotions, election: electionSeconds })
+  }
+  const [consul, proconsul] = byProduct(rows)
+  return proconsul.map((row, run) => pairsOf(entries(consul[run]!), entries(row)))
 }
 
 function readDatacenter({ runs }: { runs: DatacenterRun[] }): Pairs[] {

@@ -5,7 +5,8 @@ import { COMPONENT_FIGURES } from './components.ts'
 
 const CONSUL = 0
 const PROCONSUL = 1
-type Product = typeof CONSUL | typeof PROCONSUL
+const PRODUCTS = [CONSUL, PROCONSUL] as const
+type Product = (typeof PRODUCTS)[number]
 
 const MEASURES = ['writes', 'dns', 'staleDns', 'staleWatch']
 /** Outages recur if together they exceed the longest by this much. */
@@ -32,8 +33,9 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
   datacenter: (recording, name) => comparison(runsOf(recording, 'datacenter'), name),
   failover: (recording, fault) =>
     MEASURES.map((measure) => both((product) => outage(runsOf(recording, 'failover'), `${fault} ${measure}`, product))),
-  outage: (recording, fault) =>
-    ([CONSUL, PROCONSUL] as const).map((product) => worstOutage(runsOf(recording, 'failover'), fault, product)),
+  outage: (recording, fault) => PRODUCTS.map((product) => worstOutage(runsOf(recording, 'failover'), fault, product)),
+  database: (recording, name) =>
+    PRODUCTS.map((product) => medianAndRange(valuesOf(runsOf(recording, 'database'), name, product))),
   sizing: (recording, agents) => sizingCells(runsOf(recording, `sizing-${agents}`)),
   overload: (recording, kind) => overloadCells(runsOf(recording, 'overload'), kind),
   envoy: (recording, label) => printedRow(outputOf(recording, 'envoy'), label),
@@ -99,7 +101,13 @@ function worstOutage(runs: Pairs[], fault: string, product: Product): string {
   const lasts = (measure: string) => median(valuesOf(runs, `${fault} ${measure} unresolved`, product)) === 1
   if (MEASURES.some(lasts)) return UNRESOLVED
   const worst = runs.map((run) => Math.max(...MEASURES.flatMap((each) => valuesOf([run], `${fault} ${each}`, product))))
-  return `${seconds(median(worst))} (${rangeOf(worst, seconds)})`
+  return medianAndRange(worst)
+}
+
+/** Omits the range if all runs agree. */
+function medianAndRange(values: number[]): string {
+  const [middle, range] = [seconds(median(values)), rangeOf(values, seconds)]
+  return range === middle ? middle : `${middle} (${range})`
 }
 
 /** The medians of the runs, and then all their failures, which a median could hide. */

@@ -56,6 +56,11 @@ test('an outage that lasts as long as the fault has no length', () => {
   assert.equal(filled('failover:disk', { failover }), '| 4 / † | 1 / 0 | 1 / 0 | 1 / 0 |')
 })
 
+test("a database's outage shows its range, which the median could hide", () => {
+  const database = [0, 12.3, 0].map((theirs): Pairs => ({ writes: [theirs, 0] }))
+  assert.equal(filled('database:writes', { database }), '| 0 (0–12) | 0 |')
+})
+
 test('the table of overload shows medians, but the failures of every run', () => {
   const overload = [10, 30, 20].map(
     (rate): Pairs => ({
