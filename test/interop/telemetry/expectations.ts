@@ -68,6 +68,7 @@ export const EXCEPTIONS: readonly (readonly [RegExp, 'values' | readonly Aspect[
     ['restore'],
     'the leader starts anew after a restore',
   ],
+  [/^serf_events$/, ['server-back', 'quorum-back'], 'gossip decides when a restarted server gets an earlier event'],
   [/^leader_reconcileMember$/, ['start', 'new-leader', 'server-back', 'quorum-back'], 'only writes are timed'],
   [/^serf_member_update$/, 'values', 'each agent sets tags after its start'],
   [/^memberlist_health_score$/, 'values', 'Consul reports it only once it has changed'],
