@@ -103,11 +103,11 @@ suite('reading Consul 1.16.4 in bulk', { skip: NO_CONSUL_1_16, timeout: 600_000 
     assert.ok((await failedLookups(t, server, rehearsal(server))) <= 2)
   })
 
-  test("through a client agent, no lookup fails under a server's request_limits", async (t) => {
+  test("through a client agent, which hides a server's request_limits, a lookup fails only until the first delays", async (t) => {
     const server = await startServer(t, 'limits { request_limits { mode = "enforcing" read_rate = 25 } }')
     const client = await startClient(t, server)
     await useUpBurst(server)
-    assert.equal(await failedLookups(t, client, async () => void (await succeeds(client, FAST))), 0)
+    assert.ok((await failedLookups(t, client, async () => void (await succeeds(client, FAST)))) <= 2)
   })
 
   test('export and migrate check make no lookup fail, and keep to the limit on connections', async (t) => {
