@@ -6,6 +6,7 @@ import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { PROCONSUL_VERSION } from '../../agent/config/version.ts'
 import { attempt } from '../../base/attempt.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { fileIdOf } from '../../host/consul-data/process-files.ts'
 import { LAYOUT_FILE } from '../../host/disk/layout.ts'
 import type { Host } from '../../host/host.ts'
 import type {
@@ -29,7 +30,7 @@ import {
   USUAL_DATA_DIRS,
 } from './paths.ts'
 import { awaitsTakeOver, ownAgent } from './plan.ts'
-import { fileIdOf, runningAgents } from './processes.ts'
+import { runningAgents } from './processes.ts'
 import { allRecords, readRecord } from './record.ts'
 import { readService, runProgram } from './systemd.ts'
 

@@ -6,10 +6,10 @@ import { nodeConfigDisk } from '../../agent/config/input/files.ts'
 import { gatherSettings } from '../../agent/config/input/sources.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { attempt } from '../../base/attempt.ts'
+import { fileIdOf } from '../../host/consul-data/process-files.ts'
 import type { Host } from '../../host/host.ts'
 import type { Invocation, Launch, Owner, RunningAgent, Service } from './facts.ts'
 import { settingsFile } from './paths.ts'
-import { fileIdOf } from './processes.ts'
 import { runProgram } from './systemd.ts'
 import {
   commandLine,

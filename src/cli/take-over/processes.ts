@@ -1,7 +1,8 @@
 /** Finds the running agents of Consul and Proconsul in /proc (proc(5)). A process may exit while it is read. */
-import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { basename } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
+import { fileIdOf, isInContainer, openFilesOf } from '../../host/consul-data/process-files.ts'
 import type { RunningAgent } from './facts.ts'
 import { environmentOf } from './unit-file.ts'
 
@@ -9,12 +10,6 @@ const CAP_NET_BIND_SERVICE = 1n << 10n
 /** The files that an agent keeps open in its data directory. */
 const PROCONSUL_FILE = /\/proconsul\.f?lock$/
 const CONSUL_FILE = /\/(serf\/local\.snapshot|raft\/raft\.db|raft\/wal\/wal-meta\.db)$/
-
-/** Follows links. @returns what identifies a file across renames, or undefined if there is none */
-export function fileIdOf(path: string): string | undefined {
-  const found = attempt(() => statSync(path, { bigint: true }))
-  return found && `${found.dev}:${found.ino}`
-}
 
 export function runningAgents(): RunningAgent[] {
   const pids = readdirSync('/proc').filter((name) => /^\d+$/.test(name))
@@ -37,13 +32,7 @@ function readAgent(pid: number): RunningAgent | undefined {
   // Proconsul sets its title, which joins the arguments.
   const hasOurTitle = /^consul agent( |$)/.test(argv[0] ?? '')
   if (argv[1] !== 'agent' && !hasOurTitle) return undefined
-  const isInContainer = fileIdOf(`/proc/${pid}/root`) !== fileIdOf('/')
-  const open = readdirSync(`/proc/${pid}/fd`).flatMap((fd) => {
-    const link = `/proc/${pid}/fd/${fd}`
-    const path = attempt(() => readlinkSync(link))
-    // A container may have a file of its own under the same path as this machine.
-    return path === undefined || (isInContainer && fileIdOf(link) !== fileIdOf(path)) ? [] : path
-  })
+  const open = openFilesOf(pid, (path) => PROCONSUL_FILE.test(path) || CONSUL_FILE.test(path))
   const dataDirBy = (file: RegExp) => open.find((path) => file.test(path))?.replace(file, '')
   const path = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, '')
   const dataDir = dataDirBy(PROCONSUL_FILE) ?? dataDirBy(CONSUL_FILE)
@@ -64,7 +53,7 @@ function readAgent(pid: number): RunningAgent | undefined {
     path,
     fileId: fileIdOf(`/proc/${pid}/exe`) ?? '',
     dataDir,
-    isInContainer,
+    isInContainer: isInContainer(pid),
     hasFileCapability: owner.uid !== 0 && mayBind('CapEff') && !mayBind('CapAmb'),
   }
 }

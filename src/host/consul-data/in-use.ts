@@ -3,9 +3,10 @@
  * and for the flock(2) that a server holds on its log, which is also visible across containers.
  */
 import { execFile } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
 import { join, sep } from 'node:path'
+import { openFilesOf } from './process-files.ts'
 
 /** Exit status of `flock -n` when the lock is held. */
 const LOCKED = 1
@@ -27,13 +28,10 @@ export function findProcessWithOpenFile(prefix: string): string | undefined {
   const pids = orDefault([], () => readdirSync('/proc')).filter((name) => /^\d+$/.test(name))
   for (const pid of pids) {
     if (Number(pid) === process.pid) continue
-    const folder = join('/proc', pid, 'fd')
-    for (const fd of orDefault([], () => readdirSync(folder))) {
-      const file = orDefault('', () => readlinkSync(join(folder, fd)))
-      if (!file.startsWith(prefix)) continue
-      const name = orDefault('', () => readFileSync(join('/proc', pid, 'comm'), 'utf8')).trim()
-      return `by process ${pid}${name === '' ? '' : ` (${name})`}, which has "${file}" open`
-    }
+    const [file] = openFilesOf(Number(pid), (path) => path.startsWith(prefix))
+    if (file === undefined) continue
+    const name = orDefault('', () => readFileSync(join('/proc', pid, 'comm'), 'utf8')).trim()
+    return `by process ${pid}${name === '' ? '' : ` (${name})`}, which has "${file}" open`
   }
   return undefined
 }

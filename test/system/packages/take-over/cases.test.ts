@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { runningAgents } from '../../../../src/cli/take-over/processes.ts'
+import { findProcessWithOpenFile } from '../../../../src/host/consul-data/in-use.ts'
 import { HASHICORP_PACKAGE, PACKAGE_FILE, ZIP_IN_USR_LOCAL as ZIP } from '../layouts/index.ts'
 import { systemdUnavailable } from '../systemd-machine.ts'
 import { INSTALL, LOCAL, openScene, PACKAGE, PEER, type Scene, until } from './scene.ts'
@@ -92,6 +93,7 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     const contained = runningAgents().filter(({ isInContainer }) => isInContainer)
     assert.notEqual(contained.length, 0)
     assert.ok(!contained.some(({ dataDir }) => dataDir === ZIP.dataDir))
+    assert.equal(findProcessWithOpenFile(`${ZIP.dataDir}/`), undefined)
   })
 
   test('of three secured servers at once stops one at a time, without a token', async (t) => {
