@@ -19,6 +19,7 @@ const ALLOWED = {
     'cli/built/stale.ts',
     'host/consul-data/bolt-file.ts',
     'host/consul-data/in-use.ts',
+    'host/consul-data/process-files.ts',
     'host/consul-data/raft-wal.ts',
     'host/disk/lock.ts',
     'host/disk/page-file.ts',

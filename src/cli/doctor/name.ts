@@ -71,7 +71,7 @@ export async function explainName(consul: Consul, name: string, options: NameOpt
   ])
   report.Findings = withRemovals(report.Findings, report.Explanation, history.events, Date.now(), history.returned)
   report.Findings = withRefusal(report.Findings, report.Explanation.Lookup.Target, log)
-  report.Findings.unshift(...refusedTokens)
+  report.Findings = [...refusedTokens, ...report.Findings]
   if (closedPort !== undefined) report.Findings.unshift(closedPort)
   return {
     ...report,
