@@ -69,6 +69,8 @@ export const EXCEPTIONS: readonly (readonly [RegExp, 'values' | readonly Aspect[
     'the leader starts anew after a restore',
   ],
   [/^serf_events$/, ['server-back', 'quorum-back'], 'gossip decides when a restarted server gets an earlier event'],
+  [/^serf_events_/, ['declared'], 'gossip decides whether a restarted server gets an earlier event'],
+  [/^memberlist_degraded_/, ['day'], 'chance decides which agent misses the confirmations of a failure'],
   [/^leader_reconcileMember$/, ['start', 'new-leader', 'server-back', 'quorum-back'], 'only writes are timed'],
   [/^serf_member_update$/, 'values', 'each agent sets tags after its start'],
   [/^memberlist_health_score$/, 'values', 'Consul reports it only once it has changed'],
