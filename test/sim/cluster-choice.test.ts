@@ -109,6 +109,26 @@ test('a client agent stays when start_join leads to its cluster, and retry_join 
     assert.ok(await dc.hasKey(both, 'writable'))
   }))
 
+test("a reconnect does not collect another cluster's agent that has the name and address of a failed member", () =>
+  runIn(new Recovery(1), async (dc) => {
+    const { name, ip } = dc.client
+    const other = await dc.startOther()
+    await dc.sleep(5000)
+    dc.client.powerOff()
+    await dc.sleep(60_000)
+    const successor = await dc.start(name, { bind_addr: ip, retry_join: [other.ip] })
+    const cut = { from: dc.servers, to: [successor], loss: 1 }
+    dc.network.faults.add(cut)
+    await dc.reaches(successor, 'other')
+    const id = await dc.idOf(successor)
+    other.powerOff()
+    await dc.sleep(15_000)
+    dc.network.faults.delete(cut)
+    await dc.sleep(120_000)
+    assert.equal(await dc.idOf(successor), id)
+    assert.equal(await dc.alive(dc.servers[0]!), 's1')
+  }))
+
 test('a client agent that has left finds its servers while its join address is silent', () =>
   runIn(new Recovery(3), async (dc) => {
     await dc.sleep(5000)

@@ -184,8 +184,12 @@ export class Reconnector {
   #reconnectIfSame(target: NamedTarget): void {
     const { roster, list, isAlive } = this.#options
     const hasCluster = roster.servers().some((server) => !isGone(server) && CLUSTER_TAG in server.tags)
-    if (hasCluster) list.pingOnStream(target, (isAcked) => isAcked && isAlive() && this.#reconnect(target, () => {}))
-    else this.#reconnect(target, () => {})
+    if (!hasCluster) return this.#reconnect(target, () => {})
+    list.pingOnStream(target, (isAcked) => {
+      // An ack with another cluster's ID has reaped the member. A join would collect it while its servers are down.
+      const isStillMember = roster.get(target.name) !== undefined
+      if (isAcked && isStillMember && isAlive()) this.#reconnect(target, () => {})
+    })
   }
 
   #reconnect(target: NamedTarget, done: () => void): void {
