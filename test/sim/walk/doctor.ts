@@ -26,9 +26,11 @@ const IS_TRUE: Partial<Record<string, (walk: Walk, finding: Finding, at: Agent) 
     namesNoHealthyService(walk, finding) || (at.api.includes('dead') && finding.Summary.includes('keeps api on')),
   'service-removed': namesNoHealthyService,
   'other-cluster': ({ plan }) => plan.actions.some(meetsOtherCluster),
-  // The leader has taken back a stray server that had just begun a log of its own.
-  'set-aside': (_walk, { Evidence }) =>
-    Evidence.length > 0 && Evidence.every((path) => /\/stray-\d+\/set-aside\//.test(path)),
+  'set-aside': ({ model }, { Summary }) =>
+    model.agents.some(
+      ({ name, directory, strayDirectory }) =>
+        directory === strayDirectory && Summary.startsWith(`${name} has set aside`),
+    ),
   versions: ({ model }) => new Set(model.reachable('server').map(({ version }) => version)).size > 1,
 }
 

@@ -15,6 +15,8 @@ export class Agent {
   name: string
   address: string
   directory: string
+  /** The directory in which it had begun a log of its own when the leader took it back. */
+  strayDirectory: string | undefined
   version: Version = 'current'
   process: AgentProcess | undefined
   isStarting = false

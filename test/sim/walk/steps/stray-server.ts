@@ -49,11 +49,11 @@ async function loseFirstServer(walk: Walk, [seconds, how, pause]: string[]): Pro
   await walk.driver.sleep(ELECTION_MS)
   const leader = await walk.read<string>(stray, '/v1/status/leader')
   if (leader !== '' && leader !== `${stray.address}:8300`) {
-    // The leader has reached it before its own election, so it is a member again.
+    // The leader has reached it before it had a cluster ID, so it is a member again.
     stray.process.kill()
     await stray.process.exited
     emptyDirectory(walk, first)
-    first.directory = stray.directory
+    first.directory = first.strayDirectory = stray.directory
     await startAgent(walk, first, { joinList: joinListOf(walk, [walk.server!]) })
     return undefined
   }
