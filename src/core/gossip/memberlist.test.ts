@@ -481,6 +481,37 @@ suite('gossip', () => {
   })
 })
 
+suite('the sender of an accusation', () => {
+  const RELAY = { host: alive('a').Addr, port: 8301 }
+
+  function responses(node: Node, from: GossipAddress, ...messages: PacketMessage[]) {
+    const effects = node.step({ kind: 'packet', from, messages })
+    const toSender = effects.filter((effect) => effect.kind === 'send' && effect.to.host === from.host)
+    return sentMessages(toSender).map((message) => message.type === 'alive' && `${message.Node} ${message.Incarnation}`)
+  }
+
+  for (const accuse of [suspect, dead]) {
+    test(`gets the refutation of a ${accuse.name} message directly, and again if it has missed it`, () => {
+      const node = new Node(QUIET)
+      node.receive(alive('a'), alive('b'))
+      assert.deepEqual(responses(node, RELAY, accuse('me', 'b', 5)), ['me 6'])
+      node.advance(10_000)
+      assert.deepEqual(responses(node, RELAY, accuse('me', 'b', 5), accuse('me', 'a', 5)), ['me 6'])
+    })
+  }
+
+  test('gets no response if it is no member, accuses another node, or this node leaves', () => {
+    const node = new Node(QUIET)
+    node.receive(alive('a'), alive('b'))
+    assert.deepEqual(responses(node, FAR, suspect('me', 'b')), [])
+    assert.deepEqual(responses(node, RELAY, suspect('b', 'a')), [])
+    node.step({ kind: 'leave', ticket: 1 })
+    const hasLeft = () => node.advance(200).some(({ message }) => message.type === 'dead' && message.Node === 'me')
+    while (!hasLeft()) assert.ok(node.now < 60_000)
+    assert.deepEqual(responses(node, RELAY, dead('me', 'me', 2)), [])
+  })
+})
+
 suite('a member that confirms failures', () => {
   /** No periodic probe within a test, and a suspicion timeout of 10 s. */
   const PLAIN = { ...QUIET, probeIntervalMs: 1e7, suspicionMult: 0.001 }
@@ -504,6 +535,15 @@ suite('a member that confirms failures', () => {
     assert.equal(node.status('a'), 'alive')
     node.advance(1)
     assert.deepEqual(node.events.slice(-2), ['join b', 'failed a'])
+  })
+
+  test('asks every other member of a small pool, and eight of a large one', () => {
+    for (const helpers of [1, 2, 3, 4, 5, 6, 7, 8, 50]) {
+      const node = new Node(CONFIRMING)
+      node.receive(alive('a'), ...Array.from({ length: helpers }, (_, i) => alive(`n${i}`)))
+      const requests = node.receive(dead('a', 'n0')).filter(({ type }) => type === 'indirectPing')
+      assert.equal(requests.length, Math.min(helpers, 8))
+    }
   })
 
   test('keeps a node that refutes', () => {

@@ -37,6 +37,7 @@ import {
   Nodes,
   type NodeTable,
   protocolMax,
+  sameAddress,
   targetOf,
   wireState,
 } from './nodes.ts'
@@ -145,6 +146,14 @@ export class Memberlist implements MemberlistContext {
           break
       }
     }
+    if (messages.some((message) => accuses(message, this.options.name))) this.#refuteTo(from)
+  }
+
+  /** Gossip may spend all transmissions of a refutation on members that are cut off, but the sender is reachable. */
+  #refuteTo(address: GossipAddress): void {
+    if (this.#leaving) return
+    const sender = this.nodes.all().find((node) => isUp(node) && sameAddress(node.address, address))
+    if (sender !== undefined) this.introduceTo(sender)
   }
 
   /** Broadcasts this node's changed tags. */
@@ -369,6 +378,10 @@ export class Memberlist implements MemberlistContext {
     this.#prober.start()
     this.#exchanges.start()
   }
+}
+
+function accuses(message: PacketMessage, name: string): boolean {
+  return (message.type === 'suspect' || message.type === 'dead') && message.Node === name
 }
 
 function userMessage(body: Uint8Array): Uint8Array {

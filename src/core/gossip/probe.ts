@@ -21,6 +21,8 @@ interface AckHandler {
 const INDIRECT_PINGS_MAX = 4096
 /** When more nodes than this fail at once, the others count as failed without a last probe. */
 const CONFIRMATIONS_MAX = 256
+/** The last probe asks more members than a cluster has servers, all of which may be cut off from the same node. */
+const CONFIRMATION_HELPERS = 8
 /**
  * The first probes come with this node's alive message. In a pool of under ten, gossip repeats it so seldom that about
  * one join in a hundred would miss a member until its next push/pull.
@@ -81,7 +83,12 @@ export class Prober {
     })
     // In this order, the refutation comes back with the ack.
     this.#list.sendTo(node, [this.#suspect(node), this.#ping(node.name, seqNo)])
-    this.#sendIndirectPings(node, seqNo)
+    const { nodes } = this.#list
+    const canHelp = (helper: Node) => this.#canHelp(helper, node)
+    // A random choice can miss a member even if it has room for all.
+    const asksAll = nodes.upCount - 2 <= CONFIRMATION_HELPERS
+    const helpers = asksAll ? nodes.all().filter(canHelp) : nodes.pick(CONFIRMATION_HELPERS, canHelp)
+    this.#sendIndirectPings(node, seqNo, helpers)
   }
 
   /** Pings any address once, and suspects nobody if there is no ack. It ends within the probe timeout. */
@@ -212,7 +219,8 @@ export class Prober {
     })
     const timeout: TimerCallback = timers.after(config.probeTimeoutMs, () => {
       direct = false
-      nacksExpected = this.#sendIndirectPings(node, seqNo)
+      const helpers = this.#list.nodes.pick(config.indirectChecks, (helper) => this.#canHelp(helper, node))
+      nacksExpected = this.#sendIndirectPings(node, seqNo, helpers)
       if (!config.tcpPings || protocolMax(node) < 3) return
       const tcpMs = Math.max(1, sent + intervalMs - timers.now)
       this.#list.openStream(targetOf(node), this.#ping(node.name, seqNo), tcpMs, (reply) => {
@@ -251,13 +259,12 @@ export class Prober {
     return { type: 'suspect', Incarnation, Node, From: this.#list.options.name }
   }
 
+  #canHelp({ name, state }: Node, probed: Node): boolean {
+    return name !== this.#list.options.name && name !== probed.name && state === 'alive'
+  }
+
   /** Sends indirect ping requests. @returns the number of nacks to expect */
-  #sendIndirectPings(node: Node, seqNo: number): number {
-    const { options, nodes } = this.#list
-    const helpers = nodes.pick(
-      options.config.indirectChecks,
-      ({ name, state }) => name !== options.name && name !== node.name && state === 'alive',
-    )
+  #sendIndirectPings(node: Node, seqNo: number, helpers: readonly Node[]): number {
     let nacksExpected = 0
     for (const helper of helpers) {
       const nack = protocolMax(helper) >= 4

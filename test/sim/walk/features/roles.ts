@@ -65,8 +65,6 @@ export const ROLES_FEATURE: Feature = {
         if (agent?.role !== 'client' || !agent.isReachable || model.isPartitioned) return 'it cannot be reached'
         if (model.agents.some(({ version }) => version !== 'current')) return 'other versions ignore the reports'
         if (kind === 'links' && model.reachable('client').length < 2) return 'no agent would carry its gossip'
-        // An indirect probe asks three members. With more servers, all of those can be behind the cut too.
-        if (kind === 'links' && model.reachable('server').length > 3) return 'gossip may declare it failed'
         await walk.driver.sleep(Math.max(0, walk.deadlines.settledAt - walk.now))
         await settle(walk)
         return (await assign(walk, agent, 'primary')) ?? cutPartially(walk, agent, kind!, events)
