@@ -110,6 +110,17 @@ function setup() {
 }
 
 suite('subscription topics', () => {
+  test('a subscriber keeps its view while its snapshot waits for its turn', () => {
+    const { subscribe, defaults, settle } = setup()
+    defaults('upsert', 'web')
+    const all = Array.from({ length: 200 }, () => subscribe({ Topic: DEFAULTS, Index: 1 }))
+    for (let slice = 0; slice < 1000; slice++) {
+      settle(1)
+      for (const { peer } of all) assert.notDeepEqual(peer.received.flatMap(describe), ['reset'])
+    }
+    for (const { read } of all) assert.deepEqual(read(), ['reset', '+web', 'end'])
+  })
+
   test("every kind of entry is sent with Consul's bytes", () => {
     const { entries, snapshots, meshDeletion } = readTopicsRecording()
     const { cluster, subscribe, settle } = setup()

@@ -87,7 +87,7 @@ export function makeTopicPublisher(store: Store, scheduler: Scheduler): TopicPub
     }
   }
 
-  function* sendSnapshot(subscription: Subscription, since: Index): Generator<void> {
+  function* sendSnapshot(subscription: Subscription, since: Index, resubscribed: boolean): Generator<void> {
     const { topic, name, subscriber } = subscription
     const { applied, rows } = store.snapshot()
     subscription.from = applied
@@ -95,6 +95,9 @@ export function makeTopicPublisher(store: Store, scheduler: Scheduler): TopicPub
       const snapshot = topic.snapshot(rows, name)
       // Index 0 is reserved for subscribers without a view.
       const Index = Math.max(1, snapshot.index, since)
+      // An equal index does not prove an equal view: a restore or an ACL change may lie in between.
+      if (resubscribed && isActive(subscription))
+        subscriber.sendShared(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
       let skipped = 0
       for (const item of snapshot.items) {
         if (!isActive(subscription)) return
@@ -126,11 +129,9 @@ export function makeTopicPublisher(store: Store, scheduler: Scheduler): TopicPub
       const subscription: Subscription = { ...subject, authorizer, subscriber, held: [], from: Infinity }
       byTopic.set(subject.topic, (byTopic.get(subject.topic) ?? new Set()).add(subscription))
       offCommit ??= store.onCommit(onCommit)
-      // An equal index does not prove an equal view: a restore or an ACL change may lie in between.
-      if (resubscribed) subscriber.sendShared(eventFrame({ Index: 0, NewSnapshotToFollow: true }))
       scheduler.start(
         'streams',
-        sendSnapshot(subscription, since),
+        sendSnapshot(subscription, since, resubscribed),
         (error) => fail(subscription, error),
         subscriber.activity,
       )
