@@ -15,7 +15,7 @@ import { listed, printColumns, printJson } from '../terminal.ts'
 
 const RETRY_MS: Millis = 2000
 const SUBJECT_WIDTH_MAX = 48
-const ACTION_WIDTH = 12
+const ACTION_WIDTH_MIN = 12
 
 type Query = ReadOptions & HistoryFilters
 
@@ -122,6 +122,7 @@ class Printer {
   count = 0
   readonly #isJson: boolean
   #subjectWidth = 0
+  #actionWidth = ACTION_WIDTH_MIN
   #hasWarned = false
 
   constructor(io: Io, isJson: boolean) {
@@ -134,15 +135,17 @@ class Printer {
       this.io.err('The token may not read all nodes and services, so events may be hidden.')
     this.#hasWarned ||= !isComplete
     this.count += events.length
-    for (const event of events)
+    for (const event of events) {
       this.#subjectWidth = Math.min(Math.max(this.#subjectWidth, subjectOf(event).length), SUBJECT_WIDTH_MAX)
+      this.#actionWidth = Math.max(this.#actionWidth, actionOf(event).length)
+    }
     for (const event of events) this.io.out(escapeControls(this.#isJson ? JSON.stringify(event) : this.#lineOf(event)))
   }
 
   #lineOf(event: HistoryEvent): string {
     const time = `${event.Time.replace(/\.\d+/, '')}${event.Approximate ? '~' : ' '}`
     const subject = subjectOf(event).padEnd(this.#subjectWidth)
-    return `${time} ${subject}  ${actionOf(event).padEnd(ACTION_WIDTH)}  ${detailsOf(event)}`.trimEnd()
+    return `${time} ${subject}  ${actionOf(event).padEnd(this.#actionWidth)}  ${detailsOf(event)}`.trimEnd()
   }
 }
 

@@ -138,4 +138,9 @@ test('commands, reloads, a restore and encryption on one server', { timeout: 200
   configure('')
   await cli('reload')
   assert.match(await cli('notify list'), /has no destinations/)
+
+  await consul.catalog.register({ ...registration('checked'), Check: { Name: 'alive', ServiceID: 'checked' } })
+  await consul.catalog.deregister({ Node: 'x', CheckID: 'alive' })
+  await consul.catalog.deregister({ Node: 'x', ServiceID: 'checked' })
+  assert.match(await cli('history -service=checked'), /check removed {2}\S.*\n.*deregistered {3}requested/)
 })
