@@ -64,7 +64,8 @@ const HELLO_BYTES_MAX = 8 << 10
 
 const HANDSHAKE_TIMEOUT: Limit = {
   name: 'rpc_handshake_timeout',
-  message: 'closed RPC connection: the client sent nothing in time; check it or raise limits.rpc_handshake_timeout',
+  message:
+    "closed RPC connection: the client sent nothing in time; check it and the network's MTU, or raise limits.rpc_handshake_timeout",
 }
 
 const HANDSHAKE_BACKLOG: Limit = {
