@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
 import { join, sep } from 'node:path'
+import { attempt } from '../../base/attempt.ts'
 import { openFilesOf } from './process-files.ts'
 
 /** Exit status of `flock -n` when the lock is held. */
@@ -25,24 +26,16 @@ export async function userOf(folder: string, locked: readonly string[]): Promise
 
 /** Works only on Linux, and only for processes that this user may inspect. */
 export function findProcessWithOpenFile(prefix: string): string | undefined {
-  const pids = orDefault([], () => readdirSync('/proc')).filter((name) => /^\d+$/.test(name))
+  const pids = (attempt(() => readdirSync('/proc')) ?? []).filter((name) => /^\d+$/.test(name))
   for (const pid of pids) {
     if (Number(pid) === process.pid) continue
     const [file] = openFilesOf(Number(pid), (path) => path.startsWith(prefix))
     if (file === undefined) continue
-    const name = orDefault('', () => readFileSync(join('/proc', pid, 'comm'), 'utf8')).trim()
+    // The process may have exited meanwhile.
+    const name = attempt(() => readFileSync(join('/proc', pid, 'comm'), 'utf8'))?.trim() ?? ''
     return `by process ${pid}${name === '' ? '' : ` (${name})`}, which has "${file}" open`
   }
   return undefined
-}
-
-/** Ignores errors: a process may exit meanwhile or belong to another user. */
-function orDefault<T>(fallback: T, read: () => T): T {
-  try {
-    return read()
-  } catch {
-    return fallback
-  }
 }
 
 /** Node.js has no flock API, so this runs flock(1), which opens the file read-only. */

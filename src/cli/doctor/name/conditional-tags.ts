@@ -4,6 +4,7 @@ import { messageOf } from '../../../base/message-of.ts'
 import { escapeControls } from '../../../base/text/controls.ts'
 import { fold } from '../../../base/text/text.ts'
 import { type Finding, oneLine, type Unchecked } from '../finding.ts'
+import { isLocalService } from './scope.ts'
 
 export async function checkConditionalTags(
   consul: Consul,
@@ -11,8 +12,7 @@ export async function checkConditionalTags(
   signal: AbortSignal,
 ): Promise<{ Findings: Finding[]; Unchecked: Unchecked[] }> {
   const nothing = { Findings: [], Unchecked: [] }
-  const isOwnService = Lookup.Kind === 'service' && Lookup.Peer === '' && Lookup.Datacenter === Agent.Datacenter
-  if (!isOwnService) return nothing
+  if (!isLocalService(Lookup, Agent)) return nothing
   try {
     const Findings = (await consul.agent.conditionalTags({ signal }))
       .filter(({ ServiceName }) => fold(ServiceName) === fold(Lookup.Target))

@@ -6,6 +6,7 @@ import { type Finding, type Severity, shell } from '../finding.ts'
 import { listOf } from '../wording.ts'
 import { instanceLines, REASON_TEXTS, tokenText } from './format.ts'
 import type { Queried } from './host.ts'
+import { isLocal } from './scope.ts'
 import { type DnsTokenSupport, dnsTokenCommands } from './token-commands.ts'
 
 const MANUAL = 'reference/dns.md#why-a-name-has-this-answer'
@@ -205,8 +206,8 @@ function groupFinding(group: DnsGroup, explanation: DnsExplanation, support: Dns
   if (Reason.endsWith('denied')) {
     return { ...draft, Check: 'dns-token', Evidence: [tokenText(Agent), ...draft.Evidence], ...tokenRemedy(support) }
   }
-  const isLocal = Lookup.Datacenter === Agent.Datacenter && Lookup.Peer === ''
-  const here = isLocal && Reason.endsWith('maintenance') ? Instances.filter(({ Node }) => Node === Agent.Node) : []
+  const here =
+    isLocal(Lookup, Agent) && Reason.endsWith('maintenance') ? Instances.filter(({ Node }) => Node === Agent.Node) : []
   const commands = here.map(({ ID }) =>
     Reason === 'node-maintenance' ? 'consul maint -disable' : shell`consul maint -disable -service=${ID}`,
   )

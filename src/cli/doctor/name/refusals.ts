@@ -4,6 +4,7 @@ import { escapeControls } from '../../../base/text/controls.ts'
 import { fold } from '../../../base/text/text.ts'
 import { refusedRegistration } from '../checks/log.ts'
 import type { Finding } from '../finding.ts'
+import { isLocalService } from './scope.ts'
 
 const READ_MS = 3_000
 
@@ -13,8 +14,7 @@ export async function readLog(
   { Problem, Lookup, Agent }: DnsExplanation,
   signal: AbortSignal,
 ): Promise<LoggedProblem[]> {
-  const isLocal = Lookup.Datacenter === Agent.Datacenter && Lookup.Peer === ''
-  if (Problem !== 'not-found' || Lookup.Kind !== 'service' || !isLocal) return []
+  if (Problem !== 'not-found' || !isLocalService(Lookup, Agent)) return []
   const found = await consul.agent.diagnostics({ signal, timeoutMs: READ_MS, brief: true }).catch(() => undefined)
   return found?.Agent.Log ?? []
 }

@@ -4,6 +4,7 @@ import { escapeControls } from '../../../base/text/controls.ts'
 import { fold } from '../../../base/text/text.ts'
 import { evidenceOf, ownTokenRemedy, problemOf } from '../checks/tokens.ts'
 import type { Finding } from '../finding.ts'
+import { isLocalService } from './scope.ts'
 
 const READ_MS = 5_000
 
@@ -13,13 +14,12 @@ export async function checkServiceTokens(
   { Lookup, Agent, Groups }: DnsExplanation,
   signal: AbortSignal,
 ): Promise<Finding[]> {
-  const isOwnService = Lookup.Kind === 'service' && Lookup.Peer === '' && Lookup.Datacenter === Agent.Datacenter
   const leftOut = Groups.flatMap(({ InAnswer, Reason, Instances }) =>
     InAnswer || Reason === 'not-synced' ? [] : Instances,
   )
     .filter(({ Node }) => fold(Node) === fold(Agent.Node))
     .map(({ ID }) => ID)
-  if (!isOwnService || leftOut.length === 0) return []
+  if (!isLocalService(Lookup, Agent) || leftOut.length === 0) return []
   const found = await consul.agent.diagnostics({ signal, timeoutMs: READ_MS }).catch(() => undefined)
   return (found?.Agent.DeniedServices ?? [])
     .filter(({ ID }) => leftOut.includes(ID))
