@@ -55,6 +55,7 @@ export const EXCEPTIONS: readonly (readonly [RegExp, 'values' | readonly Aspect[
   ],
   [/^raft_replication_(heartbeat|appendEntries_rpc)/, ['lost-quorum'], 'the last responses race with the kill'],
   [/^raft_transition_heartbeat_timeout$/, ['quorum-back'], 'a restarted server may time out before the election'],
+  [/^raft_state_candidate$/, ['quorum-back'], 'a candidate repeats its requests, and can win an earlier election'],
   [/^acl_blocked_node_registration$/, ['start', 'day'], 'the first sync races with the creation of the token'],
   [/^raft_candidate_electSelf$/, ['lost-quorum'], 'a request without a response has no round-trip time'],
   [
