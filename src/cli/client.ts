@@ -11,6 +11,8 @@ interface AgentOptions extends Pick<ConnectOptions, 'keepAlive' | 'intercept'> {
   looksUp?: boolean
   /** No filtered result can explain a failure of the command. */
   ignoresFiltering?: boolean
+  /** The command shows only this service, so it does not matter if ACLs hide others. */
+  onlyService?: string | undefined
 }
 
 /**
@@ -26,8 +28,9 @@ export async function withAgent(
   errorPrefix: string,
   action: (consul: Consul, warnIfFiltered: () => Promise<void>) => Promise<number>,
   connectErrorPrefix = 'Error connecting to Consul agent',
-  { keepAlive, intercept = (transport) => transport, looksUp = false, ignoresFiltering = false }: AgentOptions = {},
+  options: AgentOptions = {},
 ): Promise<number> {
+  const { keepAlive, intercept = (transport) => transport, looksUp, ignoresFiltering, onlyService } = options
   const observer = makeObserver(io)
   let consul: Consul
   try {
@@ -35,7 +38,7 @@ export async function withAgent(
   } catch (error) {
     return fail(io, `${connectErrorPrefix}: ${messageOf(error)}`)
   }
-  const warnIfFiltered = () => observer.reportFiltered(consul)
+  const warnIfFiltered = () => observer.reportFiltered(consul, onlyService)
   let code = 1
   try {
     code = await action(consul, warnIfFiltered)

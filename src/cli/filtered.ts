@@ -27,11 +27,19 @@ const ONE_SERVICE = /^(?:catalog\/service|health\/(?:service|checks|connect))\/(
 /** The command has done its work, so it does not wait long for an explanation. */
 const AUTHORIZE_MS = 2000
 
-/** @returns a warning, or undefined if nothing is missing */
-export async function filteredWarning(consul: Consul, read: SuspectRead): Promise<string | undefined> {
-  const needed = accessFor(read.url)
+/**
+ * @param onlyService the one service that the command shows of the list, whose flag also covers the others
+ * @returns a warning, or undefined if nothing is missing
+ */
+export async function filteredWarning(
+  consul: Consul,
+  read: SuspectRead,
+  onlyService?: string,
+): Promise<string | undefined> {
+  const needed = accessFor(read.url, onlyService)
   const lacking = needed.length === 0 ? [] : await lacks(consul, needed)
-  if (!read.isFlagged && lacking.length === 0) return undefined
+  const isCertain = read.isFlagged && onlyService === undefined
+  if (!isCertain && lacking.length === 0) return undefined
   const what = read.isFlagged ? 'ACLs removed some results' : 'results may be missing, since ACLs deny by default'
   const rules = lacking.map(ruleText).join(' and ')
   if (!read.hasToken) {
@@ -67,14 +75,14 @@ function denial(lacking: AclAccess): ApiError {
 }
 
 /** What a token needs for the complete result. Empty if the URL is not that of a known list. */
-function accessFor(url: string): AclAccess[] {
+function accessFor(url: string, onlyService: string | undefined): AclAccess[] {
   const [, path = '', query = ''] = /\/v1\/([^?]*)\??(.*)/.exec(url) ?? []
   if (path.startsWith('kv/')) {
     return KV_LIST.test(query)
       ? [{ Resource: 'key', Segment: unescaped(path.slice('kv/'.length)), Access: 'read' }]
       : []
   }
-  const service = unescaped(ONE_SERVICE.exec(path)?.[1] ?? '')
+  const service = onlyService ?? unescaped(ONE_SERVICE.exec(path)?.[1] ?? '')
   const resources = LISTS.find(([pattern]) => pattern.test(path))?.[1] ?? []
   return resources.map((Resource) => ({ Resource, Segment: Resource === 'service' ? service : '', Access: 'read' }))
 }

@@ -13,7 +13,7 @@ export interface Observer {
   intercept(transport: Transport): Transport
   hasWritten(): boolean
   /** Warns, at most once, if a result so far was filtered. */
-  reportFiltered(consul: Consul): Promise<void>
+  reportFiltered(consul: Consul, onlyService?: string): Promise<void>
   /** Names the remedy if the last request received no response. */
   reportFailure(): void
 }
@@ -78,13 +78,13 @@ export function makeObserver(io: Pick<Io, 'err'>): Observer {
 
     hasWritten: () => hasWritten,
 
-    async reportFiltered(consul) {
+    async reportFiltered(consul, onlyService) {
       if (hasWarned || suspects.size === 0) return
       const reads = [...suspects.values()]
       suspects.clear()
       const { filteredWarning } = await import('./filtered.ts')
       for (const read of reads) {
-        const warning = await filteredWarning(consul, read)
+        const warning = await filteredWarning(consul, read, onlyService)
         if (warning === undefined) continue
         hasWarned = true
         return io.err(warning)

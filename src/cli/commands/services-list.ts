@@ -66,7 +66,7 @@ const list = command({
     if (name === '' || tags.includes('') || peer === '') return fail(io, 'A name, -tag or -peer cannot be empty')
     if (local && (peer || flags.datacenter)) return fail(io, 'Cannot combine -local with -peer or -datacenter')
     const isJson = flags.format === 'json'
-    return withAgent(io, flags, 'Error listing the services', async (consul, warnIfFiltered) => {
+    async function print(consul: Consul, warnIfFiltered: () => Promise<void>): Promise<number> {
       const selection = { tags, passing, filter, peer }
       const read = local ? localReader(io, consul, name, selection) : catalogReader(consul, name, selection)
       if (flags.watch) {
@@ -81,7 +81,9 @@ const list = command({
       else if (rows.length === 0) io.err(`No ${name === undefined ? 'services' : 'instances'} match the given query.`)
       else printTable(io, rows)
       return 0
-    })
+    }
+    const onlyService = local ? name : undefined
+    return withAgent(io, flags, 'Error listing the services', print, undefined, { onlyService })
   },
 })
 

@@ -65,6 +65,23 @@ suite('results that ACLs have filtered', { timeout: 300_000 }, () => {
     assert.match(err, /ACLs removed some results.* key_prefix ""/)
   })
 
+  test('the local instances of one service come with a warning about their node, but not about other services', async (t) => {
+    const { agent } = cluster.consul
+    await agent.registerService({ Name: 'other', Check: { TTL: '1h' } })
+    t.after(() => agent.deregisterService('other'))
+    const rule = 'service "web" { policy = "read" }'
+    const sufficient = await cluster.token(`${rule} node_prefix "" { policy = "read" }`)
+    const { code, out, err } = await cli('services list -local web', sufficient.token)
+    assert.equal(code, 0)
+    assert.match(out, /^web .* passing /m)
+    assert.doesNotMatch(err, /ACLs/)
+
+    await agent.registerCheck({ Name: 'disk', TTL: '1h' })
+    t.after(() => agent.deregisterCheck('disk'))
+    const blind = await cli('services list -local web', (await cluster.token(rule)).token)
+    assert.match(blind.err, /ACLs removed some results\. To see all, the token needs node_prefix "" \{[^}]*\}\.$/m)
+  })
+
   test('a missing permission is an error, and waiting for the leader needs none', async () => {
     for (const [line, permission] of [
       ['wait -key=app/secret', 'key:read'],
