@@ -30,8 +30,10 @@ async function localRoles(host: Host): Promise<string[]> {
   const list = async <T>(path: string) => Object.values(await site.api<Record<string, T>>('GET', path, '', host))
   const [services, checks] = await Promise.all([list<Service>('agent/services'), list<Check>('agent/checks')])
   assert.notEqual(checks.length, 0, 'the agent has not cached the token')
+  const isCritical = (id: string) => checks.some(({ ServiceID, Status }) => ServiceID === id && Status === 'critical')
+  // Only its tag shows Vault's role. Its TTL check expires for a moment whenever a renewal waits for a token lookup.
   return services
-    .filter(({ ID }) => !checks.some(({ ServiceID, Status }) => ServiceID === ID && Status === 'critical'))
+    .filter(({ ID, Service }) => Service === 'vault' || !isCritical(ID))
     .flatMap(({ Service, Tags }) => Tags.map((tag) => `${tag}.${Service}`))
     .filter((name) => PRIMARIES.includes(name))
     .sort()
