@@ -24,6 +24,8 @@ const UNKNOWN_TOKEN = '0da70000-0000-4000-8000-000000000002'
 const WAIT_MS = 90_000
 /** How often the traffic repeats each request. */
 const ROUNDS = 10
+/** With the default threshold of 200 ms, a stall of the machine makes a server unhealthy. */
+const AUTOPILOT = { cleanup_dead_servers: false, last_contact_threshold: '10s' }
 
 export type Product = 'proconsul' | 'consul'
 
@@ -95,7 +97,7 @@ export async function runDay(product: Product, { config = {}, afterPhase }: DayO
       retry_interval: '1s',
       acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: TOKEN, agent: TOKEN } },
       telemetry: { prometheus_retention_time: '1h', disable_hostname: true },
-      ...(server && { server, bootstrap_expect: 3, autopilot: { cleanup_dead_servers: false } }),
+      ...(server && { server, bootstrap_expect: 3, autopilot: AUTOPILOT }),
     }
     const args = [settings, config].map((each) => `-hcl=${JSON.stringify(each)}`)
     return makeAgent(product === 'consul' ? process.env.REAL_CONSUL_1_16! : CONSUL, name, server, ports[n]!, args)
