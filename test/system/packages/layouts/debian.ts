@@ -5,11 +5,15 @@
  */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { ROOT } from '../../../support/process.ts'
 import { installed, needs } from '../../../support/programs.ts'
 import { NO_CONSUL } from '../../../support/real-consul.ts'
 import { CONSUL_1_8, configText, enableAndStart, type Layout, PACKAGE_FILE, USUAL } from './layout.ts'
 
 const DOWNLOADS = installed('consul-deb')
+/** The tests' package runs the checkout, which `PrivateTmp` would hide there. */
+const IS_CHECKOUT_IN_TMP = /^(\/var)?\/tmp\//.test(ROOT)
+const CHECKOUT_DROP_IN = '/lib/systemd/system/consul.service.d/checkout.conf'
 
 function downloaded(name: string): Buffer {
   const file = readdirSync(DOWNLOADS!).find((each) => each.startsWith(`${name}_`))
@@ -28,6 +32,7 @@ export const DEBIAN_PACKAGE: Layout = {
   dataDir: '/var/lib/consul',
   isPackage: true,
   async install(machine, settings) {
+    if (IS_CHECKOUT_IN_TMP) await machine.write(CHECKOUT_DROP_IN, `[Service]\nBindReadOnlyPaths=${ROOT}\n`)
     await machine.write('/var/cache/pipexec.deb', downloaded('pipexec'))
     await machine.write(PACKAGE_FILE, downloaded('consul'))
     await machine.sh(`dpkg --install /var/cache/pipexec.deb ${PACKAGE_FILE}`)
