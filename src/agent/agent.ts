@@ -252,8 +252,9 @@ async function openCredentials(
   const enrollment =
     config.enrollment &&
     (await (await import('./enrollment/open.ts')).openEnrollment(enrollmentDeps, config.enrollment))
+  const { search: finder, refreshSoon: onUnknownToken } = enrollment ?? {}
   const bootstrap = await bootstrapFromServers(
-    { config, host, disk, tls, tokens, signer, expiry, carryOver, finder: enrollment?.search },
+    { config, host, disk, tls, tokens, signer, expiry, carryOver, finder, onUnknownToken },
     options,
   )
   return { tls, tokens, signer, expiry, enrollment, bootstrap }

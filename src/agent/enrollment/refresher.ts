@@ -5,7 +5,8 @@
  * - when it starts, and at long intervals;
  * - when a server's gossip tag shows a newer version of the trust;
  * - when it gossips with no server, which happens if it has missed a rotation of the gossip key;
- * - after a restore or an absence, which may have deleted its record and its ACL tokens.
+ * - after a restore or an absence, which may have deleted its record and its ACL tokens;
+ * - when a server refuses it a certificate for an unknown token, which has the same causes.
  */
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'

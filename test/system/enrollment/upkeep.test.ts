@@ -64,7 +64,8 @@ suite('upkeep of an enrolled cluster', { timeout: 1_800_000 }, () => {
   })
 
   test('a machine that hung until its record expired returns, while its spent join token is not revoked', async () => {
-    const token = await cluster.joinToken({ ExpireAfter: '1s' })
+    // The record must outlast the pause between two requests for a certificate.
+    const token = await cluster.joinToken({ ExpireAfter: '5s' })
     const machine = await cluster.enroll('paused', token, server)
     machine.process!.child.kill('SIGSTOP')
     await losesTokens('paused').finally(() => machine.process!.child.kill('SIGCONT'))
@@ -74,6 +75,22 @@ suite('upkeep of an enrolled cluster', { timeout: 1_800_000 }, () => {
     await losesTokens('paused')
     await run('cluster', 'token', 'revoke', token)
     await assert.rejects(cluster.refresh(server, machine.state().Claim), /does not know this node/)
+  })
+
+  test('a machine that loses its record while it waits for its certificate starts', async () => {
+    const token = await cluster.joinToken()
+    await run('snapshot', 'save', snapshot)
+    const machine = await cluster.machine('waiting')
+    assert.equal((await machine.join(token, server)).code, 0)
+    // A token without permissions holds the agent between its first refresh and its certificate.
+    const path = `/v1/acl/token/${nodeTokenAccessor('agent', 'waiting')}`
+    assert.equal((await cluster.http(server, 'PUT', path, '{"Local": true}')).status, 200)
+    const agent = machine.launch()
+    await agent.printed(/Sign RPC failed.*Permission denied/)
+    await run('snapshot', 'restore', snapshot)
+    await agent.printed(/Consul agent running!/)
+    await cluster.registered(machine)
+    await agent.kill('SIGTERM')
   })
 
   test('short-lived machines leave nothing behind', async () => {

@@ -16,6 +16,7 @@ import { meshIdText } from '../../../core/mesh/ids.ts'
 import type { Address, Disk, Host } from '../../../host/host.ts'
 import type { CertSigner } from '../../../host/x509/signer.ts'
 import type { AutoConfigResponse } from '../../../model/cluster/auto-config.ts'
+import { ConsulError } from '../../../model/errors.ts'
 import type { IndexedCaRoots, IssuedCert } from '../../../model/mesh/connect-ca.ts'
 import type { Args, Reply } from '../../../model/rpc.ts'
 import type { AgentTokens } from '../../acl/tokens.ts'
@@ -41,6 +42,8 @@ export interface BootstrapDeps {
   expiry: Pick<ExpiryMonitor, 'watchIssued'>
   /** Yields the RPC addresses of an enrolled agent's servers, among them those of the configuration. */
   finder?: { addresses(signal: AbortSignal): AsyncIterable<string> } | undefined
+  /** Called if a server does not know the agent's token, which an enrolled agent can have created again. */
+  onUnknownToken?: (() => void) | undefined
   /** Reloads the configuration, with these settings at the lowest precedence. */
   reread(received: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
 }
@@ -97,7 +100,10 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
   async function autoEncrypt({ request: CSR, privateKey }: Csr): Promise<Request> {
     const args = { Datacenter: config.datacenter, CSR, Token: tokens.forAgent() }
     return async (call) => {
-      const signed = await call('AutoEncrypt.Sign', args)
+      const signed = await call('AutoEncrypt.Sign', args).catch((error: unknown) => {
+        if (error instanceof ConsulError && error.code === 'acl-not-found') deps.onUnknownToken?.()
+        throw error
+      })
       const certificate = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
       const extra = { caPems: signed.ManualCARoots ?? [], verifyServerHostname: signed.VerifyServerHostname }
       return { certificate, accept: () => adopt(certificate, extra) }
