@@ -149,8 +149,8 @@ for (const kinds of [
         await writeAll(all, servers, `by-${kind.replaceAll('.', '')}-${Math.random().toString(36).slice(2, 6)}`)
         state = await sameEverywhere(all, servers)
       }
-      // Consul leaders enable virtual IPs some time after their election.
-      assert.match(state, /240\.0\.0\.1"/)
+      // Consul leaders enable virtual IPs some time after their election, so the first may go to a config entry.
+      assert.match(state, /240\.0\.0\./)
       await rewriteProxyDefaults(all, servers)
     })
   })
