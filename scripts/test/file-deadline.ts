@@ -13,7 +13,7 @@ import { childTree, type TreeSpec } from '../../src/host/process/platform/proces
 
 /**
  * The deadline of each file in a run of several. gate.test.ts compares that of the gate with the recorded times. The
- * other exceeds the longest timeout of a suite, and the 70 minutes that the walk on real processes takes.
+ * other exceeds the longest timeout of a suite, and twice the 40 minutes that the walk on real processes takes.
  */
 export const FILE_TIMEOUT_MS = { gate: 600_000, other: 5_400_000 }
 
