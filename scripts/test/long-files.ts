@@ -192,7 +192,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/abandoned-writes.test.ts',
   'test/sim/agentless.test.ts',
   'test/sim/anti-entropy.test.ts',
-  'test/sim/bad-news.test.ts',
+  'test/sim/unsynced.test.ts',
   'test/sim/cached-tokens.test.ts',
   'test/sim/consumers.test.ts',
   'test/sim/exactly-once.test.ts',

@@ -168,7 +168,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     disk,
     dispatch: caller,
     ownName: pools.ownName,
-    syncTag: pools.syncTag,
+    unsyncedTag: pools.unsyncedTag,
     members,
     tokens,
     resolveToken,

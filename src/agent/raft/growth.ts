@@ -4,7 +4,7 @@
  */
 import type { Limit, ReportLimit } from '../../base/limits/limits.ts'
 import { onlySetsSerfHealth } from '../../core/leader/reconcile.ts'
-import { onlyChangesMarks } from '../../core/leader/unsynced.ts'
+import { onlyChangesUnsyncedChecks } from '../../core/leader/unsynced.ts'
 import type { ReadTxn, TableName, Tables } from '../../core/store/engine/rows.ts'
 import { checkKey, configKey, kvKey, nodeKey, serviceKey, TABLES } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -63,7 +63,7 @@ export function isAllowed(txn: ReadTxn, command: Command, pressure: Pressure): b
   if (freesSpace(command) || BOOKKEEPING.has(command.type)) return true
   // Otherwise the instances of a dead node would stay in DNS. It is at most one small row for each node.
   if (command.type === 'Register' && onlySetsSerfHealth(txn, command.body)) return true
-  if (onlyChangesMarks(command)) return true
+  if (onlyChangesUnsyncedChecks(command)) return true
   return pressure === 'full' && onlyUpdates(txn, command)
 }
 

@@ -13,7 +13,7 @@ import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
 import { accessorOf, type ResolveToken } from '../acl/resolved-token.ts'
 import type { Watch } from '../dispatch/live/watch.ts'
-import type { SyncTag } from '../network/gossip/sync-tag.ts'
+import type { UnsyncedTag } from '../network/gossip/unsynced-tag.ts'
 import { ConnectionLost } from '../network/rpc/pool.ts'
 import { watchAlias } from './alias.ts'
 import { followCentral } from './central.ts'
@@ -25,7 +25,7 @@ export interface LocalDriverDeps {
   dispatch: Caller
   /** See `OwnName` in agent/network/gossip. */
   ownName: { readonly contested: Promise<void> | undefined }
-  syncTag: SyncTag
+  unsyncedTag: UnsyncedTag
   resolveToken: ResolveToken
   /** Aborted at shutdown, which ends all waits for changes. */
   stopping: AbortSignal
@@ -150,7 +150,7 @@ export class LocalDriver {
       case 'retagged':
         return
       case 'announce':
-        return this.#deps.syncTag.announce(effect.text)
+        return this.#deps.unsyncedTag.announce(effect.text)
       case 'done':
         return void this.#finishWhenWritten(effect.ticket)
       case 'answer':

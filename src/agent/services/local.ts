@@ -96,7 +96,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   let refusedUse: FeatureUse | undefined
   const core = new Local({
     ...localOptions(deps),
-    news: deps.syncTag,
+    unsyncedTag: deps.unsyncedTag,
     refusal(service) {
       const use = serviceUse(service)
       const reason = use && features.refusal(use)

@@ -1,5 +1,5 @@
 /** The health of services, instances and nodes, derived from their checks. */
-import { markKindOf } from '../../model/catalog/unsynced-check.ts'
+import { unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import type { UiNode, UiService } from '../index.ts'
 
 export type Health = 'critical' | 'warning' | 'passing' | 'none'
@@ -34,7 +34,7 @@ export function isFailing({ Status }: Pick<Check, 'Status'>): boolean {
 }
 
 export function isMaintenance({ CheckID }: Pick<Check, 'CheckID'>): boolean {
-  return CheckID === NODE_MAINTENANCE || (CheckID.startsWith(SERVICE_MAINTENANCE) && !markKindOf(CheckID))
+  return CheckID === NODE_MAINTENANCE || (CheckID.startsWith(SERVICE_MAINTENANCE) && !unsyncedKindOf(CheckID))
 }
 
 /**

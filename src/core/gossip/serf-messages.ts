@@ -44,8 +44,8 @@ export interface SerfOptions {
   /** The advertised address. */
   address: GossipAddress
   tags: Record<string, string>
-  /** See `set-sync-tag`. */
-  syncTag?: string | undefined
+  /** See `set-unsynced-tag`. */
+  unsyncedTag?: string | undefined
   /** Set on a client agent, which chooses its cluster (cluster-choice.ts). A server's is among its tags. */
   client?: ClientStart | undefined
   /** See `firstIncarnation`; 1 by default. */
@@ -105,7 +105,7 @@ export type SerfInput =
   | { kind: 'respond'; query: Query; payload: Uint8Array }
   | { kind: 'set-tags'; ticket: number; tags: Record<string, string> }
   /** Sets or removes the tag of an agent that cannot sync, which `set-tags` leaves alone. */
-  | { kind: 'set-sync-tag'; text: string | undefined }
+  | { kind: 'set-unsynced-tag'; text: string | undefined }
   | ({ kind: 'keys'; ticket: number } & KeyRequestParams)
 
 export type SerfEffect =
@@ -136,8 +136,8 @@ export type SerfEffect =
 export interface Serf extends Core<SerfInput, SerfEffect> {
   /** A copy of the whole list. What runs for each event or request uses `roster`. */
   members(): SerfMember[]
-  /** The length that the text of `set-sync-tag` may have. */
-  syncTagRoom(): number
+  /** The length that the text of `set-unsynced-tag` may have. */
+  unsyncedTagRoom(): number
   readonly roster: Pick<Roster, 'size' | 'upCount' | 'servers' | 'named' | 'reportedGoneAt'>
   member(name: string): SerfMember | undefined
   /** "" while this node has none. */

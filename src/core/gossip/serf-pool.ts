@@ -12,7 +12,7 @@ import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Instant } from '../../base/text/units.ts'
 import type { Coordinate } from '../../model/catalog/coordinate.ts'
 import { RELEASE_TAG } from '../../model/cluster/release.ts'
-import { STARTING, SYNC_TAG } from '../../model/cluster/sync-report.ts'
+import { STARTING, UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
 import { Affiliation } from './affiliation.ts'
 import { retransmitLimit } from './broadcasts.ts'
 import { Conflicts } from './conflict.ts'
@@ -66,12 +66,12 @@ export class Pool implements Serf, Delegate {
   readonly #state: SerfState
   readonly #affiliation: Affiliation
   #tags: Record<string, string>
-  #syncTag: string | undefined
+  #unsyncedTag: string | undefined
 
   constructor(options: SerfOptions) {
     this.#options = options
     this.#tags = options.tags
-    this.#syncTag = options.syncTag
+    this.#unsyncedTag = options.unsyncedTag
     const { codec, random, serf, metrics = NO_METRICS } = options
     const meters = serfMeters(metrics)
     this.#meters = meters
@@ -276,8 +276,8 @@ export class Pool implements Serf, Delegate {
       case 'set-tags':
         this.#setTags(input.ticket, withRestartingTag(input.tags, RESTARTING_TAG in this.#tags))
         return
-      case 'set-sync-tag':
-        this.#syncTag = input.text
+      case 'set-unsynced-tag':
+        this.#unsyncedTag = input.text
         this.#list.update()
         // The leader must learn of a sync's end before it acts on the report that preceded it.
         this.#list.introduceToAll(this.#roster.servers())
@@ -304,8 +304,8 @@ export class Pool implements Serf, Delegate {
     return this.#list.nodes.pick(RELAYS, ({ name, state }) => state === 'alive' && !excluded.has(name))
   }
 
-  syncTagRoom(): number {
-    const tags = this.#affiliation.withClusterTag({ ...withRestartingTag(this.#tags, true), [SYNC_TAG]: '' })
+  unsyncedTagRoom(): number {
+    const tags = this.#affiliation.withClusterTag({ ...withRestartingTag(this.#tags, true), [UNSYNCED_TAG]: '' })
     return META_BYTES_MAX - SPARE_TAG_BYTES - this.#options.codec.encodeTags(tags).length
   }
 
@@ -428,8 +428,8 @@ export class Pool implements Serf, Delegate {
   meta(): Uint8Array {
     const tags = this.#affiliation.withClusterTag(this.#tags)
     // A report yields to the other tags. The leader then leaves the node's marks as they are.
-    for (const text of this.#syncTag === undefined ? [] : [this.#syncTag, STARTING]) {
-      const meta = this.#encodeTags({ ...tags, [SYNC_TAG]: text })
+    for (const text of this.#unsyncedTag === undefined ? [] : [this.#unsyncedTag, STARTING]) {
+      const meta = this.#encodeTags({ ...tags, [UNSYNCED_TAG]: text })
       if (meta.length <= META_BYTES_MAX) return meta
     }
     return this.#encodeTags(tags)

@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { aRegistration, aService } from '../../../test/support/cluster.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import { SERF_HEALTH } from '../../model/catalog/health.ts'
-import { markId } from '../../model/catalog/unsynced-check.ts'
-import { claims, STARTING, SYNC_TAG, shortHash } from '../../model/cluster/sync-report.ts'
+import { unsyncedCheckId } from '../../model/catalog/unsynced-check.ts'
+import { STARTING, shortHash, statements, UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
 import type { Command } from '../../model/command.ts'
 import type { MemberEventKind, SerfMember } from '../gossip/roster.ts'
 import { memoryRows } from '../store/engine/memory.ts'
@@ -165,7 +165,7 @@ for (const [title, fields] of Object.entries(WITHOUT_AGENT)) {
   })
 }
 
-test('a sync does not claim an external node of the same name', () => {
+test('a sync does not statement an external node of the same name', () => {
   const server = new Server()
   server.register('a')
   server.sync('a')
@@ -246,7 +246,7 @@ function withAgent() {
   const server = new Server()
   const announce = (text: string | undefined, event: MemberEventKind = 'update') => {
     const input = server.gossip(event, 'a')
-    Object.assign(server.members.get('a')!.tags, { id: ID }, text !== undefined && { [SYNC_TAG]: text })
+    Object.assign(server.members.get('a')!.tags, { id: ID }, text !== undefined && { [UNSYNCED_TAG]: text })
     server.send(input)
   }
   const marksAt = (time: number) => {
@@ -259,8 +259,8 @@ function withAgent() {
   return { server, announce, marksAt }
 }
 
-const MARK = markId('failing', 'web')
-const WEB_FAILS = `1:0:${shortHash(claims.notCritical('web'))}:0:`
+const MARK = unsyncedCheckId('failing', 'web')
+const WEB_FAILS = `1:0:${shortHash(statements.notCritical('web'))}:0:`
 
 test('a mark goes with the report, as when its agent is rolled back', () => {
   const { announce, marksAt } = withAgent()
@@ -305,6 +305,6 @@ test('a forged report that refutes everything leaves the node and the service co
   const { server, announce, marksAt } = withAgent()
   server.register('a', { ID, Service: aService({ ID: 'consul', Service: 'consul' }) })
   announce('1:0::9:AAAA')
-  assert.deepEqual(marksAt(21_000), [markId('withdrawn', 'web')])
+  assert.deepEqual(marksAt(21_000), [unsyncedCheckId('excluded', 'web')])
   assert.equal(server.serfHealth('a')!.Status, 'passing')
 })

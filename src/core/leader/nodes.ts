@@ -19,8 +19,8 @@ import type { Instant, Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
-import { markKindOf } from '../../model/catalog/unsynced-check.ts'
-import { SYNC_TAG } from '../../model/cluster/sync-report.ts'
+import { unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
+import { UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
 import type { Command } from '../../model/command.ts'
 import type { MemberEventKind, SerfMember } from '../gossip/roster.ts'
 import { nodeById } from '../store/catalog/catalog.ts'
@@ -39,7 +39,7 @@ import {
   reconcileUnknown,
   type Verdict,
 } from './reconcile.ts'
-import { RecentSyncs, reconcileMarks } from './unsynced.ts'
+import { RecentSyncs, reconcileUnsynced } from './unsynced.ts'
 
 /** A scan repairs what others have written to a member's node. */
 const SCAN_MS: Millis = 60_000
@@ -228,7 +228,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
   #onCommit(name: string, syncedBy: string | undefined, instance: string | undefined): void {
     const members = this.#sources.named(name)
     if (members.length > 0) {
-      const tag = members.find(({ status }) => status === 'alive')?.tags[SYNC_TAG]
+      const tag = members.find(({ status }) => status === 'alive')?.tags[UNSYNCED_TAG]
       if (instance !== undefined) this.#syncs.add(this.#now, name, instance, tag)
       if (instance !== undefined && tag !== undefined && this.#isLeading) this.#schedule(this.#entryOf(name), this.#now)
       const isGone = members.every(({ status }) => status !== 'alive')
@@ -354,10 +354,15 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     const node = reconcileNode(txn, name, members.map(gossipMember), this.#self, event === 'join' ? name : undefined)
     const alive = members.find(({ status }) => status === 'alive')
     if (alive === undefined) return node
-    const marks = reconcileMarks(txn, alive, { now: this.#now, syncs: this.#syncs, datacenter: this.#self.datacenter })
+    const marks = reconcileUnsynced(txn, alive, {
+      now: this.#now,
+      syncs: this.#syncs,
+      datacenter: this.#self.datacenter,
+    })
     entry.reviewAt = marks.reviewAt
     // Marks precede the serfHealth of a returning node, unless their write keeps failing.
-    entry.isMarking = marks.write !== undefined || (node?.command !== undefined && alive.tags[SYNC_TAG] !== undefined)
+    entry.isMarking =
+      marks.write !== undefined || (node?.command !== undefined && alive.tags[UNSYNCED_TAG] !== undefined)
     return marks.write === undefined || (node?.command && failures > IMMEDIATE_RETRIES) ? node : marks.write
   }
 
@@ -447,7 +452,7 @@ export function changedNodes({ command, changes }: Commit): NodesInput[] {
   if (command?.type === 'Register' && isAgentSync(command.body)) {
     const { Node, ID, Service, Checks } = command.body
     inputs.push({ kind: 'commit', name: Node, syncedBy: ID, instance: Service?.ID ?? Checks?.[0]?.ServiceID })
-  } else if (command?.type === 'Deregister' && markKindOf(command.body.CheckID ?? '') !== undefined) {
+  } else if (command?.type === 'Deregister' && unsyncedKindOf(command.body.CheckID ?? '') !== undefined) {
     const mark = changes.find(({ table }) => table === 'checks')?.before as HealthCheck | undefined
     inputs.push({ kind: 'commit', name: command.body.Node, instance: mark?.ServiceID })
   }

@@ -1,5 +1,5 @@
 /**
- * Compares the instances of a node with what its agent reports by gossip (model/cluster/sync-report.ts), on the leader.
+ * Compares the instances of a node with what its agent reports by gossip (model/cluster/unsynced-report.ts), on the leader.
  * It only ever adds or removes marks (model/catalog/unsynced-check.ts). nodes.ts decides when.
  */
 import { fold } from '../../base/text/text.ts'
@@ -15,13 +15,19 @@ import {
 } from '../../model/catalog/health.ts'
 import {
   LOST_TAG,
-  MARK_KINDS,
-  MARK_PREFIXES,
-  type MarkKind,
-  markId,
-  markKindOf,
+  UNSYNCED_KINDS,
+  UNSYNCED_PREFIXES,
+  type UnsyncedKind,
+  unsyncedCheckId,
+  unsyncedKindOf,
 } from '../../model/catalog/unsynced-check.ts'
-import { claims, decodeSyncReport, STARTING, SYNC_TAG, type SyncReport } from '../../model/cluster/sync-report.ts'
+import {
+  decodeUnsyncedReport,
+  STARTING,
+  statements,
+  UNSYNCED_TAG,
+  type UnsyncedReport,
+} from '../../model/cluster/unsynced-report.ts'
 import type { Command } from '../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -35,12 +41,12 @@ const IN_FLIGHT_MS: Millis = 2_000
 const OUTDATED_MS: Millis = 15_000
 
 const REASONS = {
-  deregistered: ['withdrawn', 'The instance is deregistered'],
-  maintenance: ['withdrawn', 'The instance is in maintenance'],
-  untagged: ['withdrawn', LOST_TAG],
+  deregistered: ['excluded', 'The instance is deregistered'],
+  maintenance: ['excluded', 'The instance is in maintenance'],
+  untagged: ['excluded', LOST_TAG],
   critical: ['failing', 'A check of the instance is critical'],
   unchecked: ['failing', 'The instance has not been checked since its agent started'],
-} as const satisfies Record<string, [MarkKind, string]>
+} as const satisfies Record<string, [UnsyncedKind, string]>
 type Reason = keyof typeof REASONS
 
 /** Remembers the latest syncs, since gossip is slower than RPC and an older report must not undo them. */
@@ -72,17 +78,18 @@ export interface MarkChanges {
   reviewAt?: Instant
 }
 
-export function reconcileMarks(
+export function reconcileUnsynced(
   txn: ReadTxn,
   member: Pick<GossipMember, 'name' | 'tags'>,
   context: { now: Instant; syncs: RecentSyncs; datacenter: string },
 ): MarkChanges {
   const { name, tags } = member
-  const tag = tags[SYNC_TAG] ?? ''
-  const report = decodeSyncReport(tag)
+  const tag = tags[UNSYNCED_TAG] ?? ''
+  const report = decodeUnsyncedReport(tag)
   const obsolete = new Map<string, HealthCheck>()
-  for (const kind of MARK_KINDS)
-    for (const mark of txn.prefix('checks', checkKey(name, MARK_PREFIXES[kind]))) obsolete.set(fold(mark.CheckID), mark)
+  for (const kind of UNSYNCED_KINDS)
+    for (const mark of txn.prefix('checks', checkKey(name, UNSYNCED_PREFIXES[kind])))
+      obsolete.set(fold(mark.CheckID), mark)
   const added: HealthCheck[] = []
   const changes: MarkChanges = {}
   // The rows of the name's former owner are none of this agent's business.
@@ -93,18 +100,18 @@ export function reconcileMarks(
       if (Service.ID === 'consul') continue
       const { ID } = Service
       const reason = report ? reasonOf(report, Service, ofNode, statusInCatalog(txn, name, ID)) : 'unchecked'
-      const isMarked = (kind: MarkKind) => obsolete.delete(fold(markId(kind, ID)))
+      const isMarked = (kind: UnsyncedKind) => obsolete.delete(fold(unsyncedCheckId(kind, ID)))
       // A report that had no room for some instances does not show that this one has recovered.
-      if (reason === undefined && report !== undefined && report.omitted > 0) MARK_KINDS.forEach(isMarked)
+      if (reason === undefined && report !== undefined && report.omitted > 0) UNSYNCED_KINDS.forEach(isMarked)
       if (reason === undefined) continue
       // Without a result, an instance stays as it is: in discovery after a quick restart, and otherwise out.
-      if (reason === 'unchecked' && (MARK_KINDS.filter(isMarked).length > 0 || !isReturning)) continue
+      if (reason === 'unchecked' && (UNSYNCED_KINDS.filter(isMarked).length > 0 || !isReturning)) continue
       if (isMarked(REASONS[reason][0])) continue
       const trustedAt = Math.max(...[ID, ''].map((id) => context.syncs.trustedAt(name, id, tag)))
       // A write from before a partition may arrive after it. A mark takes nothing from a node that is still failed.
       if (trustedAt <= context.now || (isReturning && reason !== 'unchecked')) added.push(markOf(name, ID, reason))
       else {
-        MARK_KINDS.forEach(isMarked)
+        UNSYNCED_KINDS.forEach(isMarked)
         changes.reviewAt = Math.min(trustedAt, changes.reviewAt ?? trustedAt)
       }
     }
@@ -122,7 +129,7 @@ interface CatalogStatus {
 function statusInCatalog(txn: ReadTxn, node: string, serviceId: string): CatalogStatus {
   const status = { isCritical: false, isInMaintenance: false }
   for (const { CheckID, Status } of txn.by('checks-by-node-service', nodeServicePrefix(node, serviceId))) {
-    if (Status !== 'critical' || CheckID === SERF_HEALTH || drainIdOf(CheckID) || markKindOf(CheckID)) continue
+    if (Status !== 'critical' || CheckID === SERF_HEALTH || drainIdOf(CheckID) || unsyncedKindOf(CheckID)) continue
     status.isCritical = true
     status.isInMaintenance ||= CheckID === NODE_MAINTENANCE || CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX)
   }
@@ -130,29 +137,29 @@ function statusInCatalog(txn: ReadTxn, node: string, serviceId: string): Catalog
 }
 
 function reasonOf(
-  { refutes }: SyncReport,
+  { refutes }: UnsyncedReport,
   { ID, Service, Tags, EnableTagOverride }: NodeService,
   ofNode: CatalogStatus,
   own: CatalogStatus,
 ): Reason | undefined {
   if (ofNode.isInMaintenance || own.isInMaintenance) return undefined
-  const isRefuted = (claim: (id: string) => string) => refutes(claim(ID)) || refutes(claim(''))
-  if (refutes(claims.registered(ID, Service))) return 'deregistered'
-  if (isRefuted(claims.inService)) return 'maintenance'
-  const hasOwnTags = !EnableTagOverride || refutes(claims.tagsOverridden(ID))
-  const lacksTag = Tags?.some((tag) => refutes(claims.tagged(ID, tag)))
+  const isRefuted = (statement: (id: string) => string) => refutes(statement(ID)) || refutes(statement(''))
+  if (refutes(statements.registered(ID, Service))) return 'deregistered'
+  if (isRefuted(statements.inService)) return 'maintenance'
+  const hasOwnTags = !EnableTagOverride || refutes(statements.tagsOverridden(ID))
+  const lacksTag = Tags?.some((tag) => refutes(statements.tagged(ID, tag)))
   if (lacksTag && hasOwnTags) return 'untagged'
-  if (lacksTag && refutes(claims.knowsCatalog)) return 'unchecked'
+  if (lacksTag && refutes(statements.knowsCatalog)) return 'unchecked'
   if (ofNode.isCritical || own.isCritical) return undefined
-  if (isRefuted(claims.notCritical)) return 'critical'
-  return isRefuted(claims.checked) ? 'unchecked' : undefined
+  if (isRefuted(statements.notCritical)) return 'critical'
+  return isRefuted(statements.checked) ? 'unchecked' : undefined
 }
 
 function markOf(Node: string, ServiceID: string, reason: Reason): HealthCheck {
   const [kind, text] = REASONS[reason]
   // Clients show the notes of a maintenance check, and the output of any other.
   const Output = `${text}, says its agent, which has not synced with the servers`
-  const CheckID = markId(kind, ServiceID)
+  const CheckID = unsyncedCheckId(kind, ServiceID)
   return { ...NO_CHECK, Node, CheckID, Name: 'Agent cannot sync', Status: 'critical', ServiceID, Notes: Output, Output }
 }
 
@@ -171,6 +178,6 @@ function writeOf(
   return { command: { type: 'Txn', body: { Datacenter, Token: '', Ops } }, level: 'info', message, fields: { member } }
 }
 
-export function onlyChangesMarks({ type, body }: Command): boolean {
-  return type === 'Txn' && (body.Ops?.every(({ Check }) => Check && markKindOf(Check.Check.CheckID)) ?? false)
+export function onlyChangesUnsyncedChecks({ type, body }: Command): boolean {
+  return type === 'Txn' && (body.Ops?.every(({ Check }) => Check && unsyncedKindOf(Check.Check.CheckID)) ?? false)
 }

@@ -8,7 +8,7 @@ import type { Instant } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
 import { drainIdOf } from '../../model/catalog/drain-check.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
-import { markKindOf } from '../../model/catalog/unsynced-check.ts'
+import { unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import type { LocalContext, NodeHealth } from './messages.ts'
 import type { LocalState } from './state.ts'
 
@@ -144,7 +144,7 @@ function aggregate(
     if (check.ServiceID !== '' && check.ServiceID !== service) continue
     if (check.ServiceID === service) found = true
     // A drain or a lost tag is no failure, and a critical alias could end sessions or deregister its own service.
-    if (drainIdOf(check.CheckID) !== undefined || markKindOf(check.CheckID) === 'withdrawn') continue
+    if (drainIdOf(check.CheckID) !== undefined || unsyncedKindOf(check.CheckID) === 'excluded') continue
     if (check.Status === 'critical' || check.Status === 'warning') {
       status = check.Status
       output = `Aliased check ${quoteGo(check.Name)} failing: ${check.Output}`

@@ -4,7 +4,7 @@ import type { NodeService } from '../../model/catalog/catalog.ts'
 import { NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
 import { drainIdOf } from '../../model/catalog/drain-check.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
-import { markKindOf } from '../../model/catalog/unsynced-check.ts'
+import { unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import { SERVICE_RESTORED } from '../../model/cluster/diagnostics.ts'
 import type { Checks } from './checks.ts'
 import type { LocalContext } from './messages.ts'
@@ -67,7 +67,7 @@ export function compareChecks({ log }: LocalContext, state: LocalState, checks: 
   for (const id of state.checks.keys()) if (!remote.has(id)) state.dirty.checks.add(id)
   for (const [id, theirs] of remote) {
     // The servers own it, and may remove it at any time.
-    if (drainIdOf(id) !== undefined || markKindOf(id) !== undefined) continue
+    if (drainIdOf(id) !== undefined || unsyncedKindOf(id) !== undefined) continue
     state.listed.setCheck(theirs)
     const entry = state.checks.get(id)
     if (entry === undefined) {

@@ -16,7 +16,6 @@ import { originOf } from '../../model/catalog/origin.ts'
 import { maintenanceCheck } from '../../model/catalog/registration-defaults.ts'
 import type { Rivalry } from '../../model/cluster/diagnostics.ts'
 import { Answers } from './answers.ts'
-import { BadNews } from './bad-news.ts'
 import { hasDefaultsFor } from './carry-over.ts'
 import { Checks, earliest } from './checks.ts'
 import { ConditionalTags } from './conditional-tags.ts'
@@ -39,6 +38,7 @@ import { restoreFiles } from './restore.ts'
 import { type Ids, LocalState, noIds, type ServiceEntry } from './state.ts'
 import { Sync } from './sync.ts'
 import { UndoLog } from './undo.ts'
+import { UnsyncedReporter } from './unsynced-reporter.ts'
 
 export {
   type CentralConfigRequest,
@@ -95,7 +95,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
   readonly #undo = new UndoLog()
   readonly #registry: Registry
   readonly #answers: Answers
-  readonly #news: BadNews
+  readonly #reporter: UnsyncedReporter
   #now: Instant = 0
   /** The settings before the last reload, in case it is undone. */
   #beforeLoad: ({ ticket: number } & NodeSettings) | undefined
@@ -115,8 +115,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
     this.#tags = new ConditionalTags(this.#context, this.#state, random, attempts)
     this.#answers = new Answers(this.#context, this.#undo, (ticket) => this.#rollBack(ticket))
     const deps = { ...this.#context, state: this.#state, checks: this.#checks, answers: this.#answers }
-    this.#news = new BadNews(deps, random)
-    this.#sync = new Sync({ ...deps, news: this.#news }, random)
+    this.#reporter = new UnsyncedReporter(deps, random)
+    this.#sync = new Sync({ ...deps, reporter: this.#reporter }, random)
     this.#registry = new Registry(this.#context, this.#state, this.#checks, this.#tags, this.#undo)
   }
 
@@ -139,7 +139,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
     if (this.#tags.holdsSyncUntil() === null) this.#sync.tick(now)
     this.#registry.storeSyncedTags()
     this.#answers.tick(now)
-    if (this.#sync.isRunning) this.#news.tick(now)
+    if (this.#sync.isRunning) this.#reporter.tick(now)
   }
 
   take(): LocalEffect[] {
@@ -147,9 +147,9 @@ export class Local implements Core<LocalInput, LocalEffect> {
   }
 
   wakeAt(): Instant | null {
-    const newsAt = this.#sync.isRunning ? this.#news.wakeAt() : null
+    const reportAt = this.#sync.isRunning ? this.#reporter.wakeAt() : null
     const syncAt = this.#tags.holdsSyncUntil() ?? this.#sync.wakeAt()
-    return earliest(this.#checks.wakeAt(), this.#tags.wakeAt(), syncAt, this.#answers.wakeAt(), newsAt)
+    return earliest(this.#checks.wakeAt(), this.#tags.wakeAt(), syncAt, this.#answers.wakeAt(), reportAt)
   }
 
   /** In the order of registration. */
@@ -202,9 +202,9 @@ export class Local implements Core<LocalInput, LocalEffect> {
     return this.#answers.isOutage(now)
   }
 
-  /** Whether anti-entropy is without a response, or cannot write some bad news. */
+  /** Whether anti-entropy is without a response, or cannot write some bad reporter. */
   get cannotSync(): boolean {
-    return this.#news.cannotSync
+    return this.#reporter.cannotSync
   }
 
   /** Number of TTL checks. */

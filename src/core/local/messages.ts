@@ -23,8 +23,8 @@ export interface LocalTokens {
   configured(): string
 }
 
-/** What the core knows of gossip (bad-news.ts). */
-export interface NewsChannel {
+/** What the core knows of gossip (unsynced-reporter.ts). */
+export interface UnsyncedChannel {
   /** The tag with which the agent has started. */
   initial: string | undefined
   /** The length that the tag may have. */
@@ -63,7 +63,7 @@ export interface LocalSettings {
   /** Why the servers cannot store a service at present, if so. */
   refusal?(service: NodeService): string | undefined
   /** Without it, no `announce` effects are emitted. */
-  news?: NewsChannel
+  unsyncedTag?: UnsyncedChannel
   /** Whether registrations are persisted. If false, no `store` effects are emitted. */
   durable: boolean
 }

@@ -7,16 +7,16 @@ import type { Origin } from '../../model/catalog/origin.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { isAclError } from '../../model/errors.ts'
 import type { Answers } from './answers.ts'
-import type { BadNews } from './bad-news.ts'
 import type { Checks } from './checks.ts'
 import type { LocalCall, LocalContext, LocalInput, LocalSettings } from './messages.ts'
 import type { LocalState } from './state.ts'
+import type { UnsyncedReporter } from './unsynced-reporter.ts'
 
 export interface SyncDeps extends LocalContext {
   state: LocalState
   checks: Checks
   answers: Answers
-  news: BadNews
+  reporter: UnsyncedReporter
 }
 
 export type Call = Pick<LocalCall, 'method' | 'args'>

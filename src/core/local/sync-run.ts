@@ -6,7 +6,7 @@
 import type { Instant } from '../../base/text/units.ts'
 import type { IndexedNodeServiceList } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
-import { LOST_TAG, markKindOf } from '../../model/catalog/unsynced-check.ts'
+import { LOST_TAG, unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import { isAclError } from '../../model/errors.ts'
 import type { Reply } from '../../model/rpc.ts'
 import { compareChecks, compareServices, logRemovedServices, recoverExposedPorts } from './compare.ts'
@@ -126,11 +126,11 @@ export class SyncRun {
   }
 
   #obsoleteMarks(): string[] {
-    const { news } = this.#deps
+    const { reporter } = this.#deps
     const { HealthChecks, ResultsFilteredByACLs = false } = this.#catalogChecks ?? { ResultsFilteredByACLs: true }
-    const marks = (HealthChecks ?? []).filter(({ CheckID }) => markKindOf(CheckID) !== undefined)
-    news.promises.confirmed()
-    return news.obsoleteMarks(new Map(marks.map((mark) => [mark.CheckID, mark.ServiceID])), !ResultsFilteredByACLs)
+    const marks = (HealthChecks ?? []).filter(({ CheckID }) => unsyncedKindOf(CheckID) !== undefined)
+    reporter.assessor.confirmed()
+    return reporter.obsoleteMarks(new Map(marks.map((mark) => [mark.CheckID, mark.ServiceID])), !ResultsFilteredByACLs)
   }
 
   *#unlist(id: string): Task {
@@ -198,7 +198,8 @@ export class SyncRun {
     state.nodeDirty ||= !sameNodeInfo(node.NodeServices?.Node ?? null, settings)
     // After a restart, only its mark shows that the catalog's tags are older than the agent's.
     for (const { CheckID, ServiceID, Output } of health.HealthChecks ?? [])
-      if (markKindOf(CheckID) && Output.startsWith(LOST_TAG) && state.service(ServiceID)) state.retagged.add(ServiceID)
+      if (unsyncedKindOf(CheckID) && Output.startsWith(LOST_TAG) && state.service(ServiceID))
+        state.retagged.add(ServiceID)
     compareServices(state, node.NodeServices?.Services ?? [])
     compareChecks(this.#deps, state, checks, health.HealthChecks ?? [])
     // The rows of an earlier owner of the name may look like this agent's, but the leader is about to delete them.

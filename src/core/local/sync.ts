@@ -121,13 +121,13 @@ export class Sync {
   }
 
   #begin(now: Instant, isScheduled: boolean): void {
-    const { state, settings, answers, news } = this.#deps
-    const full = isScheduled || state.needsFullSync || news.mayHaveMarks
+    const { state, settings, answers, reporter } = this.#deps
+    const full = isScheduled || state.needsFullSync || reporter.mayHaveMarks
     if (isScheduled) this.#soonFull = null
     if (full) this.#nextFull = now + settings.syncInterval + this.#stagger(settings.syncInterval)
     // A server that has just restarted may not have the last status of the restored checks yet.
     const mayLag = state.restoredChecks.size > 0 || this.#needsLeaderRead || now - this.#wroteAt <= RECENT_WRITE_MS
-    const allowStale = !mayLag && !answers.isWaiting && !news.mayHaveMarks
+    const allowStale = !mayLag && !answers.isWaiting && !reporter.mayHaveMarks
     // If the reads fail, the requests that wait now have had their attempt.
     answers.runPlanned()
     this.#run = new SyncRun(this.#deps, {
@@ -142,14 +142,14 @@ export class Sync {
     const id = ++this.#lastCallId
     this.#pendingCalls += 1
     if (call.method === 'Catalog.Register' || call.method === 'Catalog.Deregister') this.#wroteAt = now
-    if (call.method === 'Catalog.Register') this.#deps.news.promises.offered(call.args as RegisterRequest)
+    if (call.method === 'Catalog.Register') this.#deps.reporter.assessor.offered(call.args as RegisterRequest)
     this.#deps.answers.called(now)
     this.#deps.emit({ kind: 'call', id, ...call })
     return id
   }
 
   #end(now: Instant, run: SyncRun): void {
-    const { answers, news, log } = this.#deps
+    const { answers, reporter, log } = this.#deps
     const { full } = run.options
     const { failure, refusal, postponed } = run.writes
     this.#run = null
@@ -159,8 +159,8 @@ export class Sync {
     run.end()
     if (failure === null) answers.serversResponded(now, true)
     // A run that began before the report has not looked for marks.
-    if (failure === null && !full && news.mayHaveMarks) this.#soonFull = now
-    else if (failure === null) news.runSucceeded()
+    if (failure === null && !full && reporter.mayHaveMarks) this.#soonFull = now
+    else if (failure === null) reporter.runSucceeded()
     answers.runEnded(failure === null ? postponed : undefined)
     this.#phase = full && failure !== null ? 'retrying' : 'waiting'
     const error = failure ?? refusal

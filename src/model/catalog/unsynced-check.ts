@@ -6,23 +6,23 @@ import { fold } from '../../base/text/text.ts'
  * - `withdrawn`: it is deregistered, in maintenance or has lost a tag. The prefix of maintenance keeps every version
  *   from failing open to it.
  */
-export const MARK_PREFIXES = {
+export const UNSYNCED_PREFIXES = {
   failing: '_proconsul_unsynced:',
-  withdrawn: '_service_maintenance:_proconsul_unsynced:',
+  excluded: '_service_maintenance:_proconsul_unsynced:',
 } as const
-export type MarkKind = keyof typeof MARK_PREFIXES
-export const MARK_KINDS = ['failing', 'withdrawn'] as const
+export type UnsyncedKind = keyof typeof UNSYNCED_PREFIXES
+export const UNSYNCED_KINDS = ['failing', 'excluded'] as const
 
 /** How the output of a mark for a lost tag begins. */
 export const LOST_TAG = 'The instance has lost a tag'
 
-export function markId(kind: MarkKind, serviceId: string): string {
-  return MARK_PREFIXES[kind] + serviceId
+export function unsyncedCheckId(kind: UnsyncedKind, serviceId: string): string {
+  return UNSYNCED_PREFIXES[kind] + serviceId
 }
 
 /** No caller can register a check for which this is defined. */
-export function markKindOf(checkId: string): MarkKind | undefined {
+export function unsyncedKindOf(checkId: string): UnsyncedKind | undefined {
   if (!checkId.startsWith('_')) return undefined
   const id = fold(checkId)
-  return MARK_KINDS.find((kind) => id.startsWith(MARK_PREFIXES[kind]))
+  return UNSYNCED_KINDS.find((kind) => id.startsWith(UNSYNCED_PREFIXES[kind]))
 }

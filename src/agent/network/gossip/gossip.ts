@@ -62,7 +62,7 @@ export interface PoolDeps {
   bind: GossipAddress
   advertise: string
   tags: Record<string, string>
-  syncTag?: string | undefined
+  unsyncedTag?: string | undefined
   memberlist: MemberlistConfig
   keyring: PoolKeys
   /** Persists the pool's members across restarts. */
@@ -149,7 +149,7 @@ export class GossipPool {
       name: deps.name,
       address: { host: deps.advertise, port: this.port },
       tags: deps.tags,
-      syncTag: deps.syncTag,
+      unsyncedTag: deps.unsyncedTag,
       client: deps.client,
       incarnation: Math.max(firstIncarnation(host.date()), lastIncarnation + 1),
       memberlist: deps.memberlist,
@@ -207,7 +207,7 @@ export class GossipPool {
     | 'stats'
     | 'isStranded'
     | 'clusterId'
-    | 'syncTagRoom'
+    | 'unsyncedTagRoom'
   > {
     return this.#serf
   }
@@ -280,8 +280,8 @@ export class GossipPool {
     await this.#submit({ kind: 'set-tags', tags })
   }
 
-  setSyncTag(text: string | undefined): void {
-    this.#driven.send({ kind: 'set-sync-tag', text })
+  setUnsyncedTag(text: string | undefined): void {
+    this.#driven.send({ kind: 'set-unsynced-tag', text })
   }
 
   /** Queries all members that match the filters. Resolves when the query times out. */

@@ -34,7 +34,7 @@ import { OwnName } from './own-name.ts'
 import type { GossipTunnel, PoolName } from './pool.ts'
 import { NEW_LEADER, type PoolSubscriptions, poolEvents } from './pool-events.ts'
 import { openSerfSnapshot } from './serf-snapshot.ts'
-import { OwnSyncTag, type SyncTag } from './sync-tag.ts'
+import { OwnUnsyncedTag, type UnsyncedTag } from './unsynced-tag.ts'
 
 type KeyringAccess = 'encryption' | 'keyTexts' | 'setKeys'
 
@@ -60,7 +60,7 @@ export interface Pools extends PoolSubscriptions {
   announceLeader(): void
   /** Changes some of this agent's tags in the LAN. */
   setTags(tags: Record<string, string>): void
-  readonly syncTag: SyncTag
+  readonly unsyncedTag: UnsyncedTag
   /** Appends a suffix to this agent's `build` tag, visible in member lists; null removes it. */
   setBuildSuffix(suffix: string | null): void
   /** After a restart, restores the members and reads what has arrived meanwhile. Call it once all have subscribed. */
@@ -138,14 +138,14 @@ export async function openPools(
   const ownName = new OwnName(nodeName, stopAgent)
   const reportOtherCluster = otherClusterReporter(host, () => clusterOf(lan.serf.member(nodeName)!))
   const lanOptions = await loadPoolOptions('lan', deps, log)
-  const syncTag = new OwnSyncTag(deps.carryOver, (lanOptions.snapshot?.lastMembers.length ?? 0) > 0)
+  const unsyncedTag = new OwnUnsyncedTag(deps.carryOver, (lanOptions.snapshot?.lastMembers.length ?? 0) > 0)
   const lan: GossipPool = await openPool({
     ...lanOptions,
     ...(!server && (await loadClientStart(deps, lanOptions.snapshot))),
     onOtherCluster: reportOtherCluster,
     name: nodeName,
     tags: lanTags,
-    syncTag: syncTag.initial,
+    unsyncedTag: unsyncedTag.initial,
     rejectionReason: lanAdmissionCheck({ nodeName, nodeId, datacenter, segment: '', address }),
     onMember: events.lanEvent,
     onUserEvent: events.userEvent,
@@ -229,7 +229,7 @@ export async function openPools(
     },
     ...events.subscriptions,
     setTags,
-    syncTag: syncTag.on(lan, events.subscriptions),
+    unsyncedTag: unsyncedTag.on(lan, events.subscriptions),
     setBuildSuffix: (suffix) =>
       setTags({ build: suffix === null ? lanTags.build! : lanTags.build!.replace(':', `+${suffix}:`) }),
     announceLeader() {

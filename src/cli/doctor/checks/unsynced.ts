@@ -1,5 +1,5 @@
 /** The check for agents that gossip reaches, but whose services and checks do not reach the catalog. */
-import { decodeSyncReport, SYNC_TAG } from '../../../model/cluster/sync-report.ts'
+import { decodeUnsyncedReport, UNSYNCED_TAG } from '../../../model/cluster/unsynced-report.ts'
 import { type Check, NO_CLUSTER } from '../facts.ts'
 import { isUnsynced } from '../status/unsynced.ts'
 import { listOf } from '../wording.ts'
@@ -11,7 +11,7 @@ export const unsyncedAgents: Check = function* ({ members = [] }, explained) {
   if (explained.has(NO_CLUSTER)) return
   const agents = members
     .filter(isUnsynced)
-    .map(({ Name, Addr, Tags }) => ({ Name, Addr, omitted: decodeSyncReport(Tags[SYNC_TAG])!.omitted }))
+    .map(({ Name, Addr, Tags }) => ({ Name, Addr, omitted: decodeUnsyncedReport(Tags[UNSYNCED_TAG])!.omitted }))
     .sort((a, b) => b.omitted - a.omitted)
   if (agents.length === 0) return
   const names = listOf(agents.map(({ Name }) => Name))

@@ -15,7 +15,7 @@ import { type HealthCheck, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { ServiceQuery } from '../../../model/catalog/prepared-query.ts'
 import { type HealthRule, isHealthy } from '../../../model/catalog/selection.ts'
-import { markKindOf } from '../../../model/catalog/unsynced-check.ts'
+import { unsyncedKindOf } from '../../../model/catalog/unsynced-check.ts'
 import { type Candidate, candidatesOf, suits } from '../candidates.ts'
 import { TYPE } from '../message.ts'
 import { endpointFor } from '../service.ts'
@@ -159,7 +159,7 @@ function absenceReason(answer: Answer, datacenter: string, scene: Scene, node: s
 }
 
 const isMaintenance = ({ CheckID }: HealthCheck) =>
-  CheckID === NODE_MAINTENANCE || (CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX) && !markKindOf(CheckID))
+  CheckID === NODE_MAINTENANCE || (CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX) && !unsyncedKindOf(CheckID))
 
 const isDrain = ({ CheckID }: HealthCheck) => drainIdOf(CheckID) !== undefined
 

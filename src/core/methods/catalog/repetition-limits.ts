@@ -10,7 +10,7 @@ import type { NodeService } from '../../../model/catalog/catalog.ts'
 import { drainIdOf, isDrainMirror } from '../../../model/catalog/drain-check.ts'
 import { type HealthCheck, NODE_MAINTENANCE } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
-import { markKindOf } from '../../../model/catalog/unsynced-check.ts'
+import { unsyncedKindOf } from '../../../model/catalog/unsynced-check.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import {
@@ -42,7 +42,8 @@ export function limitName(what: string, name: string): void {
 /** Every event of its service repeats a check. Agents would never remove one that has the ID of a drain's check. */
 export function limitCheck(txn: ReadTxn, check: HealthCheck): void {
   if (drainIdOf(check.CheckID) !== undefined) throw refused('This check ID is reserved for drains')
-  if (markKindOf(check.CheckID) !== undefined) throw refused('This check ID is reserved for agents that cannot sync')
+  if (unsyncedKindOf(check.CheckID) !== undefined)
+    throw refused('This check ID is reserved for agents that cannot sync')
   if (isDrainMirror(check)) throw refused('This check only shows a drain, and cannot be stored')
   const problem = rowSizeError(
     'Check',

@@ -13,7 +13,7 @@ import { type HealthCheck, hasTtlExpired } from '../../../model/catalog/health.t
 import { type EventType, NO_EVENT, type StoredEvent } from '../../../model/catalog/history.ts'
 import { NOTIFY_CURSOR_PREFIX, NOTIFY_LEDGER_PREFIX } from '../../../model/catalog/notify.ts'
 import type { Cause } from '../../../model/catalog/origin.ts'
-import { markKindOf } from '../../../model/catalog/unsynced-check.ts'
+import { unsyncedKindOf } from '../../../model/catalog/unsynced-check.ts'
 import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
 import { tokenByAccessor } from '../acl/acl.ts'
 import { tokenBySecret } from '../acl/acl-reads.ts'
@@ -66,7 +66,7 @@ export function isFailing(check: Pick<HealthCheck, 'Status'> | undefined): boole
 
 /** Drains have such IDs too. */
 export function isMaintenanceId(checkId: string): boolean {
-  return checkId === '_node_maintenance' || (checkId.startsWith('_service_maintenance:') && !markKindOf(checkId))
+  return checkId === '_node_maintenance' || (checkId.startsWith('_service_maintenance:') && !unsyncedKindOf(checkId))
 }
 
 /** @param txn the state after the commit */
@@ -225,8 +225,8 @@ class Derivation {
     if (event.Type.startsWith('drain-')) this.#describeDrain(event, check)
     if (check.ServiceID === '') setAffected(event, this.#servicesOn(Node, PeerName))
     // A mark ends when its agent has synced or reports otherwise, which nobody has requested.
-    const isEndOfMark = markKindOf(CheckID) !== undefined && !this.#losesTarget(check)
-    if (after === undefined && !isEndOfMark) this.#explain(event, cause)
+    const isEndOfUnsynced = unsyncedKindOf(CheckID) !== undefined && !this.#losesTarget(check)
+    if (after === undefined && !isEndOfUnsynced) this.#explain(event, cause)
   }
 
   #typeOf(check: HealthCheck, remains: boolean): EventType {

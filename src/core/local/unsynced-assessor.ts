@@ -1,9 +1,9 @@
-/** Which claims about its instances (model/cluster/sync-report.ts) this agent holds, and which it must deny. */
+/** Which statements about its instances (model/cluster/unsynced-report.ts) this agent holds, and which it must deny. */
 import { fold } from '../../base/text/text.ts'
 import type { NodeService, RegisterRequest } from '../../model/catalog/catalog.ts'
 import { checkType } from '../../model/catalog/check-settings.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
-import { type Claims, claims } from '../../model/cluster/sync-report.ts'
+import { type Statements, statements } from '../../model/cluster/unsynced-report.ts'
 import { CRITICAL, severity } from './listed.ts'
 import type { LocalState } from './state.ts'
 
@@ -14,12 +14,12 @@ const worse = (a: Verdict, b: Verdict) => (VERDICTS.indexOf(a) < VERDICTS.indexO
 /** A longer chain of aliases counts as fine, which also ends a cycle. */
 const ALIAS_DEPTH_MAX = 8
 
-export interface Assessment extends Claims {
+export interface Assessment extends Statements {
   /** The IDs of the instances with bad news; "" for the node. */
   bad: Set<string>
 }
 
-export class Promises {
+export class UnsyncedAssessor {
   readonly #state: LocalState
   /** By folded ID: the instances written since the last run that ended well, with the tags. A reply may be lost. */
   readonly #offered = new Map<string, Set<string>>()
@@ -45,7 +45,7 @@ export class Promises {
 
   assess(): Assessment {
     const state = this.#state
-    const held = this.#isCatalogKnown ? [claims.knowsCatalog] : []
+    const held = this.#isCatalogKnown ? [statements.knowsCatalog] : []
     const groups: Record<'withdrawn' | 'critical' | 'unchecked', string[][]> = {
       withdrawn: [],
       critical: [],
@@ -58,44 +58,45 @@ export class Promises {
       // Another spelling of the ID has taken its row.
       if (service === undefined && state.serviceIdLike(id) !== undefined) continue
       const verdict = this.#verdictOf(id, verdicts, 0)
-      if (id === '' || service !== undefined) for (const claim of this.#held(id, service, verdict)) held.push(claim)
+      if (id === '' || service !== undefined)
+        for (const statement of this.#held(id, service, verdict)) held.push(statement)
       if (id !== '' && !this.#mayBeListed(id)) continue
       const withdrawal = this.#withdrawal(id, service)
       if (withdrawal.length > 0) groups.withdrawn.push(withdrawal)
-      else if (verdict === 'critical' && this.#mayPass(id)) groups.critical.push([claims.notCritical(id)])
+      else if (verdict === 'critical' && this.#mayPass(id)) groups.critical.push([statements.notCritical(id)])
       else {
-        if (verdict === 'unchecked') groups.unchecked.push([claims.checked(id)])
+        if (verdict === 'unchecked') groups.unchecked.push([statements.checked(id)])
         continue
       }
       bad.add(id)
     }
-    // Lost tags have several claims, and go first: a second primary does more harm than a deregistered instance.
+    // Lost tags have several statements, and go first: a second primary does more harm than a deregistered instance.
     groups.withdrawn.sort((a, b) => Number(b.length > 1) - Number(a.length > 1))
     return { held, denied: [...groups.withdrawn, ...groups.critical, ...groups.unchecked], bad }
   }
 
   *#held(id: string, service: NodeService | undefined, verdict: Verdict): Iterable<string> {
-    if (!this.#isInMaintenance(id)) yield claims.inService(id)
-    if (verdict !== 'critical') yield claims.notCritical(id)
-    if (verdict !== 'unchecked') yield claims.checked(id)
+    if (!this.#isInMaintenance(id)) yield statements.inService(id)
+    if (verdict !== 'critical') yield statements.notCritical(id)
+    if (verdict !== 'unchecked') yield statements.checked(id)
     if (service === undefined) return
-    yield claims.registered(id, service.Service)
-    if (this.#adoptsTags(service)) yield claims.tagsOverridden(id)
-    for (const tag of service.Tags ?? []) yield claims.tagged(id, tag)
+    yield statements.registered(id, service.Service)
+    if (this.#adoptsTags(service)) yield statements.tagsOverridden(id)
+    for (const tag of service.Tags ?? []) yield statements.tagged(id, tag)
   }
 
-  /** The claims to deny if the instance must not be returned even by failing open. */
+  /** The statements to deny if the instance must not be returned even by failing open. */
   #withdrawal(id: string, service: NodeService | undefined): string[] {
     const { listed, services } = this.#state
     const name = listed.serviceName(id) ?? services.get(id)?.service?.Service
     if (name !== undefined && (service === undefined || fold(name) !== fold(service.Service)))
-      return [claims.registered(id, name)]
-    if (this.#isInMaintenance(id) && listed.check(maintenanceId(id)) === undefined) return [claims.inService(id)]
+      return [statements.registered(id, name)]
+    if (this.#isInMaintenance(id) && listed.check(maintenanceId(id)) === undefined) return [statements.inService(id)]
     if (service === undefined || this.#adoptsTags(service)) return []
     const own = new Set(service.Tags?.map(fold))
     const shown = [...listed.tagsOf(id), ...(this.#offered.get(fold(id)) ?? [])]
-    const lost = new Set(shown.filter((tag) => !own.has(fold(tag))).map((tag) => claims.tagged(id, tag)))
-    return lost.size === 0 ? [] : [...lost, claims.tagsOverridden(id)]
+    const lost = new Set(shown.filter((tag) => !own.has(fold(tag))).map((tag) => statements.tagged(id, tag)))
+    return lost.size === 0 ? [] : [...lost, statements.tagsOverridden(id)]
   }
 
   #adoptsTags({ ID, EnableTagOverride }: NodeService): boolean {

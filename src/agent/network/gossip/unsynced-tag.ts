@@ -1,15 +1,15 @@
-/** Carries the reports of an agent that cannot sync (core/local/bad-news.ts) in the LAN's tags. */
+/** Carries the reports of an agent that cannot sync (core/local/unsynced-reporter.ts) in the LAN's tags. */
 import type { CarryOver } from '../../../base/carry-over.ts'
-import type { NewsChannel } from '../../../core/local/messages.ts'
-import { cannotSync, STARTING } from '../../../model/cluster/sync-report.ts'
+import type { UnsyncedChannel } from '../../../core/local/messages.ts'
+import { cannotSync, STARTING } from '../../../model/cluster/unsynced-report.ts'
 import type { GossipPool } from './gossip.ts'
 import type { PoolSubscriptions } from './pool-events.ts'
 
-export interface SyncTag extends NewsChannel {
+export interface UnsyncedTag extends UnsyncedChannel {
   announce(text: string | undefined): void
 }
 
-export class OwnSyncTag {
+export class OwnUnsyncedTag {
   readonly initial: string | undefined
   #text: string | undefined
 
@@ -20,7 +20,7 @@ export class OwnSyncTag {
     this.#text = this.initial
   }
 
-  on(lan: Pick<GossipPool, 'serf' | 'setSyncTag'>, { onMember }: Pick<PoolSubscriptions, 'onMember'>): SyncTag {
+  on(lan: Pick<GossipPool, 'serf' | 'setUnsyncedTag'>, { onMember }: Pick<PoolSubscriptions, 'onMember'>): UnsyncedTag {
     const unsynced = new Set<string>()
     onMember('lan', (_, { name, status, tags }) => {
       if (status === 'alive' && cannotSync(tags)) unsynced.add(name)
@@ -28,11 +28,11 @@ export class OwnSyncTag {
     })
     return {
       initial: this.initial,
-      room: () => lan.serf.syncTagRoom(),
+      room: () => lan.serf.unsyncedTagRoom(),
       members: () => ({ alive: lan.serf.roster.upCount, unsynced: unsynced.size }),
       announce: (text) => {
         this.#text = text
-        lan.setSyncTag(text)
+        lan.setUnsyncedTag(text)
       },
     }
   }

@@ -1,21 +1,29 @@
 /** The format of the tag of an agent that cannot sync. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { cannotSync, claims, decodeSyncReport, encodeSyncReport, SYNC_TAG, shortHash } from './sync-report.ts'
+import {
+  cannotSync,
+  decodeUnsyncedReport,
+  encodeUnsyncedReport,
+  shortHash,
+  statements,
+  UNSYNCED_TAG,
+} from './unsynced-report.ts'
 
-const some = (prefix: string, count: number) => Array.from({ length: count }, (_, i) => claims.notCritical(prefix + i))
+const some = (prefix: string, count: number) =>
+  Array.from({ length: count }, (_, i) => statements.notCritical(prefix + i))
 const roundTrip = (held: string[], denied: string[], room: number) => {
-  const text = encodeSyncReport({ held, denied: denied.map((claim) => [claim]) }, room)
+  const text = encodeUnsyncedReport({ held, denied: denied.map((statement) => [statement]) }, room)
   assert.ok(text.length <= room)
-  return decodeSyncReport(text)!
+  return decodeUnsyncedReport(text)!
 }
 
 test('the text of a report does not change between releases', () => {
-  const report = { held: [claims.tagged('db', 'replica')], denied: [[claims.tagged('DB', 'Primary')]] }
-  assert.equal(encodeSyncReport(report, 100), '1:0:SGS1y:9:iBB5')
+  const report = { held: [statements.tagged('db', 'replica')], denied: [[statements.tagged('DB', 'Primary')]] }
+  assert.equal(encodeUnsyncedReport(report, 100), '1:0:SGS1y:9:iBB5')
 })
 
-test('a claim that holds is never refuted, and bad news beyond the room is counted', () => {
+test('a statement that holds is never refuted, and bad news beyond the room is counted', () => {
   for (const count of [0, 1, 50, 400, 5000]) {
     for (const bad of [0, 3, 100]) {
       const [held, denied] = [some('good', count), some('bad', bad)]
@@ -34,7 +42,9 @@ test('the filter refutes what the agent has never heard of', () => {
 
 test('a collision of hashes withdraws no neighbour', () => {
   const seen = new Map<string, string>()
-  const bad = some('web', 200_000).find((claim) => seen.has(shortHash(claim)) || !seen.set(shortHash(claim), claim))!
+  const bad = some('web', 200_000).find(
+    (statement) => seen.has(shortHash(statement)) || !seen.set(shortHash(statement), statement),
+  )!
   const neighbour = seen.get(shortHash(bad))!
   const { refutes, omitted } = roundTrip([neighbour], [bad], 270)
   assert.deepEqual([refutes(neighbour), refutes(bad), omitted], [false, true, 1])
@@ -43,8 +53,8 @@ test('a collision of hashes withdraws no neighbour', () => {
 test('malformed text and later versions are no report', () => {
   const texts = ['', 's', '2:0::0:', '1:0:abc:0:', '1:-1::0:', '1:0::10:A', '1:0::1:A\n', '1:0::1:é', '1:0::1:A:']
   for (const text of [...texts, `1:0::9:${'A'.repeat(513)}`]) {
-    assert.equal(decodeSyncReport(text), undefined, text)
-    assert.equal(cannotSync({ [SYNC_TAG]: text }), false)
+    assert.equal(decodeUnsyncedReport(text), undefined, text)
+    assert.equal(cannotSync({ [UNSYNCED_TAG]: text }), false)
   }
-  assert.equal(decodeSyncReport('1:0::0:AAAA')!.refutes('any'), false)
+  assert.equal(decodeUnsyncedReport('1:0::0:AAAA')!.refutes('any'), false)
 })

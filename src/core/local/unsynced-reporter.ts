@@ -1,5 +1,5 @@
 /**
- * Decides what this agent says in its gossip tag (model/cluster/sync-report.ts) when anti-entropy cannot tell the
+ * Decides what this agent says in its gossip tag (model/cluster/unsynced-report.ts) when anti-entropy cannot tell the
  * catalog, and when it says so. It judges only by the runs of anti-entropy.
  *
  * | state | since | the tag |
@@ -12,13 +12,13 @@
 import type { Random } from '../../base/random.ts'
 import { fold } from '../../base/text/text.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { MARK_KINDS, markId } from '../../model/catalog/unsynced-check.ts'
-import { encodeSyncReport } from '../../model/cluster/sync-report.ts'
+import { UNSYNCED_KINDS, unsyncedCheckId } from '../../model/catalog/unsynced-check.ts'
+import { encodeUnsyncedReport } from '../../model/cluster/unsynced-report.ts'
 import type { Answers } from './answers.ts'
 import { earliest } from './checks.ts'
-import { Promises } from './claims.ts'
-import type { LocalContext, NewsChannel } from './messages.ts'
+import type { LocalContext, UnsyncedChannel } from './messages.ts'
 import type { LocalState } from './state.ts'
+import { UnsyncedAssessor } from './unsynced-assessor.ts'
 
 /** The instances are assessed at most this often. */
 const REVIEW_MS: Millis = 1_000
@@ -43,8 +43,8 @@ interface Pending {
 
 type Deps = LocalContext & { state: LocalState; answers: Pick<Answers, 'outageAt'> }
 
-export class BadNews {
-  readonly promises: Promises
+export class UnsyncedReporter {
+  readonly assessor: UnsyncedAssessor
   readonly #deps: Deps
   readonly #random: Random
   #phase: 'starting' | 'synced' | 'silent' | 'rejected' = 'starting'
@@ -62,8 +62,8 @@ export class BadNews {
   constructor(deps: Deps, random: Random) {
     this.#deps = deps
     this.#random = random
-    this.promises = new Promises(deps.state)
-    this.#announced = deps.settings.news?.initial
+    this.assessor = new UnsyncedAssessor(deps.state)
+    this.#announced = deps.settings.unsyncedTag?.initial
   }
 
   get cannotSync(): boolean {
@@ -83,8 +83,8 @@ export class BadNews {
   obsoleteMarks(found: ReadonlyMap<string, string>, isComplete: boolean): string[] {
     const candidates = new Map(found)
     if (!isComplete)
-      for (const id of this.#reported) for (const kind of MARK_KINDS) candidates.set(markId(kind, id), id)
-    const bad = candidates.size === 0 ? new Set() : new Set(Array.from(this.promises.assess().bad, fold))
+      for (const id of this.#reported) for (const kind of UNSYNCED_KINDS) candidates.set(unsyncedCheckId(kind, id), id)
+    const bad = candidates.size === 0 ? new Set() : new Set(Array.from(this.assessor.assess().bad, fold))
     for (const id of this.#reported) if (!bad.has(id)) this.#reported.delete(id)
     return bad.has('') ? [] : [...candidates].flatMap(([mark, id]) => (bad.has(fold(id)) ? [] : mark))
   }
@@ -93,14 +93,14 @@ export class BadNews {
   runSucceeded(): void {
     const { state, log } = this.#deps
     const { services, checks } = state.rejected
-    this.promises.confirmed()
+    this.assessor.confirmed()
     const isRejected = (id: string) => services.has(id) || [...state.checksOf(id)].some((each) => checks.has(each))
-    if (services.size + checks.size > 0 && [...this.promises.assess().bad].some(isRejected)) {
+    if (services.size + checks.size > 0 && [...this.assessor.assess().bad].some(isRejected)) {
       this.#enter('rejected')
       return
     }
     // What has changed during the run is still news, until the next run has written it.
-    if (this.cannotSync && state.touched && this.promises.assess().bad.size > 0) return
+    if (this.cannotSync && state.touched && this.assessor.assess().bad.size > 0) return
     if (this.#announced !== undefined && this.cannotSync) log('info', 'Agent can sync again', {}, 'anti_entropy')
     this.#phase = 'synced'
     this.#pending = undefined
@@ -111,16 +111,16 @@ export class BadNews {
   /** Call after every input. */
   tick(now: Instant): void {
     const { answers, settings } = this.#deps
-    if (settings.news === undefined) return
+    if (settings.unsyncedTag === undefined) return
     if (this.#phase !== 'silent' && now >= (answers.outageAt() ?? Number.POSITIVE_INFINITY)) this.#enter('silent')
     if (!this.cannotSync || now < this.#reviewAt) return
     const version = this.#version()
     if (version === this.#reviewed && this.#pending === undefined) return
-    if (version !== this.#reviewed) this.#review(now, settings.news)
+    if (version !== this.#reviewed) this.#review(now, settings.unsyncedTag)
     this.#reviewed = version
     this.#reviewAt = now + REVIEW_MS
     if (this.#pending === undefined) return
-    const dueAt = this.#dueAt(this.#pending, settings.news)
+    const dueAt = this.#dueAt(this.#pending, settings.unsyncedTag)
     if (dueAt === null) {
       // If the others recover, the agents that have waited must not all report at once.
       this.#pending.since = now
@@ -131,7 +131,7 @@ export class BadNews {
 
   wakeAt(): Instant | null {
     const { answers, settings } = this.#deps
-    if (settings.news === undefined) return null
+    if (settings.unsyncedTag === undefined) return null
     const hasWork = this.cannotSync && (this.#pending !== undefined || this.#version() !== this.#reviewed)
     return earliest(hasWork ? this.#reviewAt : null, this.#phase === 'silent' ? null : answers.outageAt())
   }
@@ -147,9 +147,9 @@ export class BadNews {
     return `${changes} ${restoredChecks.size}`
   }
 
-  #review(now: Instant, channel: NewsChannel): void {
-    const assessment = this.promises.assess()
-    const text = encodeSyncReport(assessment, channel.room())
+  #review(now: Instant, channel: UnsyncedChannel): void {
+    const assessment = this.assessor.assess()
+    const text = encodeUnsyncedReport(assessment, channel.room())
     const kind = assessment.bad.size > 0 || this.#announced !== undefined ? 'news' : 'idle'
     this.#bad = assessment.bad
     if (text === this.#announced) this.#pending = undefined
@@ -158,7 +158,7 @@ export class BadNews {
   }
 
   /** When all servers are down, every agent gets here. The few that draw a short delay then hold the others back. */
-  #dueAt({ kind, since, draw }: Pending, channel: NewsChannel): Instant | null {
+  #dueAt({ kind, since, draw }: Pending, channel: UnsyncedChannel): Instant | null {
     const { alive, unsynced } = channel.members()
     if (kind === 'idle' && unsynced >= IDLE_MEMBERS_MAX) return null
     const delayMs =

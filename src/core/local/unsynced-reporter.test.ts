@@ -1,19 +1,19 @@
-/** What an agent that cannot sync reports, and when. test/sim/bad-news.test.ts has whole agents. */
+/** What an agent that cannot sync reports, and when. test/sim/unsynced.test.ts has whole agents. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
-import { markId } from '../../model/catalog/unsynced-check.ts'
-import { claims, decodeSyncReport } from '../../model/cluster/sync-report.ts'
-import { BadNews } from './bad-news.ts'
+import { unsyncedCheckId } from '../../model/catalog/unsynced-check.ts'
+import { decodeUnsyncedReport, statements } from '../../model/cluster/unsynced-report.ts'
 import { checkRegistration, checkRow, Harness, service, ttl, web } from './local.testing.ts'
 import type { LocalSettings } from './messages.ts'
 import { LocalState } from './state.ts'
+import { UnsyncedReporter } from './unsynced-reporter.ts'
 
-const news = { initial: undefined, room: () => 270, members: () => ({ alive: 5, unsynced: 0 }) }
+const unsyncedTag = { initial: undefined, room: () => 270, members: () => ({ alive: 5, unsynced: 0 }) }
 const passing = (id: string) => checkRegistration(id, ttl(3600), { Status: 'passing' })
 
 function synced(instances = 0): Harness {
-  const agent = new Harness({ news })
+  const agent = new Harness({ unsyncedTag })
   for (const name of ['web', ...Array.from({ length: instances }, (_, i) => `other-${i}`)]) {
     const registration = web({ service: service(name, { Tags: ['blue'] }), checks: [passing(name)] })
     agent.request({ kind: 'register-service', registration })
@@ -35,25 +35,28 @@ function wait(agent: Harness, ms: number): string[] {
 test('among many instances, the one that fails is reported, and so is its recovery', () => {
   const agent = update(synced(1000), 'critical')
   assert.deepEqual(wait(agent, 2999), [])
-  const { refutes } = decodeSyncReport(wait(agent, 1000)[0])!
-  assert.deepEqual([refutes(claims.notCritical('web')), refutes(claims.notCritical('other-1'))], [true, false])
-  assert.equal(decodeSyncReport(wait(update(agent, 'passing'), 2000)[0])!.refutes(claims.notCritical('web')), false)
+  const { refutes } = decodeUnsyncedReport(wait(agent, 1000)[0])!
+  assert.deepEqual([refutes(statements.notCritical('web')), refutes(statements.notCritical('other-1'))], [true, false])
+  assert.equal(
+    decodeUnsyncedReport(wait(update(agent, 'passing'), 2000)[0])!.refutes(statements.notCritical('web')),
+    false,
+  )
 })
 
 test('a tag is reported as lost if its write may have been applied', () => {
   const agent = synced(1000)
   for (const Tags of [['blue', 'primary'], ['blue']])
     agent.request({ kind: 'register-service', registration: web({ service: service('web', { Tags }) }) })
-  assert.ok(decodeSyncReport(wait(agent, 4000)[0])!.refutes(claims.tagged('web', 'primary')))
+  assert.ok(decodeUnsyncedReport(wait(agent, 4000)[0])!.refutes(statements.tagged('web', 'primary')))
 })
 
-test('a sidecar fails with its service, and a critical node check is one claim', () => {
+test('a sidecar fails with its service, and a critical node check is one statement', () => {
   const agent = synced()
   const checks = [checkRegistration('alias', { AliasService: 'web' })]
   agent.request({ kind: 'register-service', registration: web({ service: service('proxy'), checks }) }).settle()
-  assert.ok(decodeSyncReport(wait(update(agent, 'critical'), 4000)[0])!.refutes(claims.notCritical('proxy')))
+  assert.ok(decodeUnsyncedReport(wait(update(agent, 'critical'), 4000)[0])!.refutes(statements.notCritical('proxy')))
   agent.request({ kind: 'maintain', service: '', enable: true, reason: '', token: '' })
-  assert.ok(decodeSyncReport(wait(agent, 2000)[0])!.refutes(claims.inService('')))
+  assert.ok(decodeUnsyncedReport(wait(agent, 2000)[0])!.refutes(statements.inService('')))
 })
 
 test('an election without bad news causes no broadcast', () => {
@@ -64,7 +67,7 @@ test('an election without bad news causes no broadcast', () => {
 test('the next sync removes a mark after its writes, for a leader that does not', () => {
   const agent = update(synced(), 'critical')
   wait(agent, 4000)
-  const mark = markId('failing', 'web')
+  const mark = unsyncedCheckId('failing', 'web')
   agent.catalog.checks.set(mark, checkRow(mark, { ServiceID: 'web', Status: 'critical' }))
   const lines = agent.settle().read()
   assert.deepEqual(
@@ -81,11 +84,11 @@ function broadcasts(hasBadNews: boolean, forMs: number): number {
   let now = 0
   const state = new LocalState()
   if (hasBadNews) state.setService('web', { service: service('web'), token: '', deleted: true })
-  const settings = { news: { ...news, members: () => ({ alive: 10_000, unsynced }) } } as LocalSettings
+  const settings = { unsyncedTag: { ...unsyncedTag, members: () => ({ alive: 10_000, unsynced }) } } as LocalSettings
   const emit = () => void sentAt.push(now)
   const deps = { settings, state, answers: { outageAt: () => 0 }, emit, log() {}, persist() {}, forget() {} }
   const random = seededRandom(1)
-  const agents = Array.from({ length: 10_000 }, () => new BadNews(deps, random))
+  const agents = Array.from({ length: 10_000 }, () => new UnsyncedReporter(deps, random))
   for (; now < forMs; now += 250) {
     while (sentAt[unsynced]! <= now - 1000) unsynced++
     for (const agent of agents) agent.tick(now)

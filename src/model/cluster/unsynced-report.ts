@@ -1,19 +1,19 @@
 /**
  * The gossip tag in which an agent that cannot sync contradicts the catalog (docs/internals/anti-entropy.md).
  *
- * The rows of an instance amount to a few claims, such as "it has the tag primary". A report refutes a claim in two
- * ways: by listing its hash, or by leaving it out of a Bloom filter of all claims that hold. The list is exact however
+ * The rows of an instance amount to a few statements, such as "it has the tag primary". A report refutes a statement in two
+ * ways: by listing its hash, or by leaving it out of a Bloom filter of all statements that hold. The list is exact however
  * many instances the agent has. The filter covers what the agent does not know about the catalog, as after a restart
  * or a restore. A false positive of the filter can only hide bad news.
  */
 import { fold } from '../../base/text/text.ts'
 
-export const SYNC_TAG = 'proconsul_us'
+export const UNSYNCED_TAG = 'proconsul_us'
 /** The tag of an agent that has started, and has not synced yet. */
 export const STARTING = 's'
 
 /** The ID "" stands for the node, whose checks count for all its instances. */
-export const claims = {
+export const statements = {
   registered: (id: string, name: string) => `r${fold(id)}\0${fold(name)}`,
   inService: (id: string) => `m${fold(id)}`,
   notCritical: (id: string) => `c${fold(id)}`,
@@ -26,24 +26,24 @@ export const claims = {
   knowsCatalog: 'n',
 }
 
-export interface Claims {
+export interface Statements {
   held: readonly string[]
-  /** By instance, the most important first. The claims of one instance are listed together or not at all. */
+  /** By instance, the most important first. The statements of one instance are listed together or not at all. */
   denied: readonly (readonly string[])[]
 }
 
-export interface SyncReport {
+export interface UnsyncedReport {
   /** The number of instances for which the list had no room. */
   omitted: number
-  refutes(claim: string): boolean
+  refutes(statement: string): boolean
 }
 
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 const DIGIT_BITS = 6
 const HASH_DIGITS = 5
 /** About one false positive in 30,000. A filter gets less if the room ends. */
-const BITS_PER_CLAIM = 24
-const BITS_PER_CLAIM_MIN = 2
+const BITS_PER_STATEMENT = 24
+const BITS_PER_STATEMENT_MIN = 2
 const PROBES_MAX = 9
 const OMITTED_MAX = 99_999
 /** The fields are the version, the number of omitted instances, the list, the filter's probes and the filter. */
@@ -51,14 +51,14 @@ const FORMAT = /^1:(\d{1,5}):((?:[\w-]{5}){0,102}):(\d):([\w-]{0,512})$/
 const FRAME_LENGTH = '1:99999::9:'.length
 
 /** @param room the length that the text may have, though it always has the few characters of its frame */
-export function encodeSyncReport({ held, denied }: Claims, room: number): string {
+export function encodeUnsyncedReport({ held, denied }: Statements, room: number): string {
   const taken = new Set(denied.length === 0 ? [] : held.map(shortHash))
   let list = ''
   let omitted = 0
   for (const group of denied) {
     const hashes = group.map(shortHash)
     const fits = FRAME_LENGTH + list.length + hashes.length * HASH_DIGITS <= room
-    // A hash that a true claim shares would withdraw a neighbour.
+    // A hash that a true statement shares would withdraw a neighbour.
     if (fits && !hashes.some((hash) => taken.has(hash))) list += hashes.join('')
     else omitted += 1
   }
@@ -66,7 +66,7 @@ export function encodeSyncReport({ held, denied }: Claims, room: number): string
 }
 
 /** @returns undefined for `STARTING`, and for any text that is malformed or of a later version */
-export function decodeSyncReport(text: string | undefined): SyncReport | undefined {
+export function decodeUnsyncedReport(text: string | undefined): UnsyncedReport | undefined {
   const fields = text === undefined ? null : FORMAT.exec(text)
   if (fields === null) return undefined
   const [, omitted, list = '', probes, filter = ''] = fields
@@ -74,36 +74,38 @@ export function decodeSyncReport(text: string | undefined): SyncReport | undefin
   const isSet = (bit: number) => (DIGITS.indexOf(filter[Math.floor(bit / DIGIT_BITS)]!) >> (bit % DIGIT_BITS)) & 1
   return {
     omitted: Number(omitted),
-    refutes: (claim) =>
-      listed.has(shortHash(claim)) || (filter !== '' && !bitsOf(claim, Number(probes), filter.length).every(isSet)),
+    refutes: (statement) =>
+      listed.has(shortHash(statement)) ||
+      (filter !== '' && !bitsOf(statement, Number(probes), filter.length).every(isSet)),
   }
 }
 
 /** Whether a member's tags say that it cannot sync. */
 export function cannotSync(tags: Readonly<Record<string, string>>): boolean {
-  return FORMAT.test(tags[SYNC_TAG] ?? '')
+  return FORMAT.test(tags[UNSYNCED_TAG] ?? '')
 }
 
 function encodeFilter(held: readonly string[], room: number): string {
   const count = Math.max(1, held.length)
-  const length = Math.min(room, Math.ceil((count * BITS_PER_CLAIM) / DIGIT_BITS))
-  const bitsPerClaim = (length * DIGIT_BITS) / count
-  if (bitsPerClaim < BITS_PER_CLAIM_MIN) return '0:'
-  const probes = Math.min(PROBES_MAX, Math.round(bitsPerClaim * Math.LN2))
+  const length = Math.min(room, Math.ceil((count * BITS_PER_STATEMENT) / DIGIT_BITS))
+  const bitsPerStatement = (length * DIGIT_BITS) / count
+  if (bitsPerStatement < BITS_PER_STATEMENT_MIN) return '0:'
+  const probes = Math.min(PROBES_MAX, Math.round(bitsPerStatement * Math.LN2))
   const digits = new Uint8Array(length)
-  for (const claim of held) {
-    for (const bit of bitsOf(claim, probes, length)) digits[Math.floor(bit / DIGIT_BITS)]! |= 1 << (bit % DIGIT_BITS)
+  for (const statement of held) {
+    for (const bit of bitsOf(statement, probes, length))
+      digits[Math.floor(bit / DIGIT_BITS)]! |= 1 << (bit % DIGIT_BITS)
   }
   return `${probes}:${Array.from(digits, (digit) => DIGITS[digit]).join('')}`
 }
 
-function bitsOf(claim: string, probes: number, digits: number): number[] {
-  const hash = hashOf(claim, 1)
+function bitsOf(statement: string, probes: number, digits: number): number[] {
+  const hash = hashOf(statement, 1)
   return Array.from({ length: probes }, (_, i) => mix(hash + Math.imul(i, 0x9e3779b9)) % (digits * DIGIT_BITS))
 }
 
-export function shortHash(claim: string): string {
-  const hash = hashOf(claim, 0)
+export function shortHash(statement: string): string {
+  const hash = hashOf(statement, 0)
   let text = ''
   for (let i = 0; i < HASH_DIGITS; i++) text += DIGITS[(hash >>> (i * DIGIT_BITS)) % DIGITS.length]
   return text
