@@ -192,7 +192,6 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/abandoned-writes.test.ts',
   'test/sim/agentless.test.ts',
   'test/sim/anti-entropy.test.ts',
-  'test/sim/unsynced.test.ts',
   'test/sim/cached-tokens.test.ts',
   'test/sim/consumers.test.ts',
   'test/sim/exactly-once.test.ts',
@@ -205,4 +204,6 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/sources.test.ts',
   'test/sim/summaries.test.ts',
   'test/sim/unseen-agents.test.ts',
+  'test/sim/unsynced-healthy.test.ts',
+  'test/sim/unsynced.test.ts',
 ]

@@ -72,6 +72,19 @@ test('a tag survives a restart in place, and after a crash it waits for a pass',
     assert.equal(await both('passing'), 'v16,primary v16,primary')
   }))
 
+test('an agent without checks keeps its tags in the catalog through a stop and a start', () =>
+  runIn(new Scenario(), async (dc) => {
+    await dc.register({ name: 'db', ConditionalTags: [PRIMARY] })
+    assert.deepEqual(await dc.tagsAfter('passing'), ['primary'])
+    await dc.sleep(60_000)
+    await dc.client.stop()
+    dc.status = undefined
+    dc.writes = 0
+    await dc.client.start()
+    await dc.sleep(900)
+    assert.equal(dc.writes, 0)
+  }))
+
 test('invalid conditional tags are refused', () =>
   runIn(new Scenario(), async (dc) => {
     const cases: [tags: object[], error: RegExp, more?: object][] = [

@@ -32,7 +32,7 @@ async function readsNaming(dc: Scene, at: Machine): Promise<string[]> {
 }
 
 for (const fault of ['the servers vanish', 'one server remains, without a leader']) {
-  test(`bad news reaches every kind of read at once when ${fault}`, () => {
+  test(`a failure or a lost role reaches every kind of read at once when ${fault}`, () => {
     const dc = new Scene(3)
     const agents = Object.entries(AGENTS).map(([name, config]) => dc.add(name, config))
     return runIn(dc, async () => {

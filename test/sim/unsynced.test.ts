@@ -2,93 +2,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { readUnsynced } from '../../src/cli/doctor/status/unsynced.ts'
-import { Datacenter, runIn } from './agents/datacenter.ts'
 import { clientOf, runDoctor } from './agents/doctor.ts'
-import type { LinkEffect } from './agents/links.ts'
-import type { Machine } from './agents/machine.ts'
+import { inCluster } from './agents/unsynced-cluster.ts'
 
-const BOUND_MS = 10_000
-const FAIL_OPEN = { proconsul: { instance_selection: { db: { fail_open: true } } } }
-
-/** `client` looks names up, `host` has the instances, and the others carry gossip. */
-class Cluster extends Datacenter {
-  readonly host = this.add('host', {})
-
-  constructor(servers = 1) {
-    super(servers, { shared: { ...FAIL_OPEN, connect: { enabled: false } } })
-    this.add('relay', {})
-  }
-
-  /** As Patroni does it. */
-  async register(Name: string, Tags: string[] = [], more: object = {}): Promise<void> {
-    const Check = { CheckID: Name, TTL: '1h', Status: 'passing' }
-    await this.atHost('PUT /v1/agent/service/register', { Name, Tags, EnableTagOverride: true, Check, ...more })
-  }
-
-  async atHost(request: string, content: object | string = ''): Promise<void> {
-    assert.match(await this.send(request, content, { at: this.host }), /^200/, request)
-  }
-
-  /** @returns the function that heals it */
-  cut(from: Machine[], to: Machine[], effect: LinkEffect = {}): () => void {
-    const faults = [
-      { from, to, loss: 1, ...effect },
-      { from: to, to: from, loss: 1, ...effect },
-    ]
-    for (const fault of faults) this.network.faults.add(fault)
-    return () => {
-      for (const fault of faults) this.network.faults.delete(fault)
-    }
-  }
-
-  async resolves(name: string): Promise<boolean> {
-    return (await this.lookUp(`${name}.service.consul`)) > 0
-  }
-
-  async becomes(name: string, expected: boolean, boundMs = BOUND_MS): Promise<void> {
-    const since = this.world.now
-    await this.until(`${name} resolves: ${expected}`, async () => (await this.resolves(name)) === expected)
-    assert.ok(this.world.now - since <= boundMs, `${name} took ${this.world.now - since} ms`)
-  }
-
-  /** Reads the leader's catalog every 50 ms. */
-  async stays(passing: Record<string, boolean>, forMs: number): Promise<void> {
-    for (const end = this.world.now + forMs; this.world.now < end; await this.sleep(50)) {
-      for (const [query, expected] of Object.entries(passing)) {
-        const found = await this.send(`GET /v1/health/service/${query}&passing&stale`, '', { at: this.servers[0]! })
-        assert.equal(found !== '200 []', expected, `${query} at ${this.world.now}`)
-      }
-    }
-  }
-
-  async marks(): Promise<string[]> {
-    const checks = await this.json<{ CheckID: string }[]>('GET /v1/health/node/host')
-    return checks.flatMap(({ CheckID }) => (CheckID.includes('unsynced') ? CheckID : []))
-  }
-
-  async failed(): Promise<void> {
-    const isFailed = async () => (await this.send('GET /v1/health/state/critical')).includes('serfHealth')
-    await this.until('the failure of the host', isFailed)
-  }
-
-  async synced(): Promise<void> {
-    const hasTag = async () => (await this.send('GET /v1/agent/members')).includes('proconsul_us')
-    await this.until('the sync', async () => !(await hasTag()) && (await this.marks()).length === 0)
-  }
-}
-
-function inCluster(script: (dc: Cluster) => Promise<void>, servers = 1): Promise<void> {
-  return runIn(new Cluster(servers), async (dc) => {
-    await dc.until('the host', async () => (await dc.send('GET /v1/health/node/host')).includes('alive'))
-    await dc.register('db', ['primary'])
-    await dc.register('web')
-    await dc.becomes('primary.db', true)
-    await dc.sleep(5000)
-    await script(dc)
-  })
-}
-
-test('a cut agent withdraws what is critical, deregistered or has lost a tag, and nothing else', () =>
+test('a cut agent withdraws what is critical, deregistered or has lost a role, and nothing else', () =>
   inCluster(async (dc) => {
     await dc.register('api')
     await dc.register('old')
@@ -129,7 +46,7 @@ test('a cut agent withdraws what is critical, deregistered or has lost a tag, an
     ])
   }))
 
-test('marks survive a change of leader and both kinds of restart during the cut', () =>
+test('unsynced checks survive a change of leader and both kinds of restart during the cut', () =>
   inCluster(async (dc) => {
     const heal = dc.cut([dc.host], dc.servers, { port: 8300 })
     await Promise.all([dc.register('db', ['replica']), dc.becomes('primary.db', false)])
@@ -196,7 +113,7 @@ test('when all agents lose RPC, their instances stay, also those with an alias o
     assert.match(await dc.send('GET /v1/agent/members', '', { at: dc.servers[0]! }), /proconsul_us/)
   }))
 
-test('a tag is withdrawn although the token of its service was deleted', () =>
+test('a former primary leaves although the token of its service was deleted', () =>
   inCluster(async (dc) => {
     type Token = { AccessorID: string; SecretID: string }
     const token = await dc.json<Token>('PUT /v1/acl/token', { ServiceIdentities: [{ ServiceName: 'db' }] })
@@ -213,7 +130,7 @@ test('a tag is withdrawn although the token of its service was deleted', () =>
     await dc.synced()
   }))
 
-test('a mark stays when later bad news leaves no room for it in the report', () =>
+test('an unsynced check stays when later failures leave no room for it in the report', () =>
   inCluster(async (dc) => {
     const others = Array.from({ length: 100 }, (_, at) => `other-${at}`)
     await dc.register('api')

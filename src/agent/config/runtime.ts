@@ -8,6 +8,7 @@ import type { Millis, Nanos } from '../../base/text/units.ts'
 import type { MemberlistConfig } from '../../core/gossip/config.ts'
 import type { DiskEncryption, HttpTimeouts } from '../../host/host.ts'
 import type { Locality } from '../../model/catalog/node.ts'
+import type { StrictTags } from '../../model/catalog/roles.ts'
 import type { SelectionPolicy } from '../../model/catalog/selection.ts'
 import type { AutopilotConfig } from '../../model/cluster/autopilot.ts'
 import type { GateSettings } from '../../model/cluster/feature-gates.ts'
@@ -64,6 +65,8 @@ export interface DnsConfig {
   serviceTtlSeconds: Record<string, number>
   /** In order of precedence. They also apply to prepared queries over HTTP. */
   selectionPolicies: SelectionPolicy[]
+  /** In order of precedence. They are also roles of this agent's own instances. */
+  strictTags: StrictTags[]
   onlyPassing: boolean
   aRecordLimit: number
   udpAnswerLimit: number

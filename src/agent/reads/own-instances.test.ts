@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { ownState } from '../../core/local/own-state.ts'
 import { type CheckEntry, LocalState } from '../../core/local/state.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
+import { NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
 import type { Method } from '../../model/rpc.ts'
 import type { ReplySource } from '../../serve/own-instances.ts'
 import { ownInstances } from './own-instances.ts'
@@ -38,7 +39,12 @@ function makeAgent() {
     },
     report(Status: string, more = {}) {
       const row = check(Status, more)
-      state.setCheck(row.CheckID, { check: row, deleted: false } as CheckEntry)
+      state.setCheck(row.CheckID, {
+        check: row,
+        run: { ...NO_CHECK_SETTINGS, TTL: 1e9 },
+        hasResult: true,
+        deleted: false,
+      } as CheckEntry)
       revision++
       return agent
     },
@@ -89,6 +95,22 @@ test('a lost tag removes the instance from what may ask for it, and is removed f
   assert.deepEqual(agent.read('Catalog.ServiceNodes', catalog, PRIMARY).ServiceNodes, [])
   const node = { NodeServices: { Node: { Node: 'own' }, Services: { db: service() } } }
   assert.deepEqual(agent.read('Catalog.NodeServices', node).NodeServices.Services, { db: service(['blue']) })
+})
+
+test('a lost tag that is no role stays in a result that may or may not depend on it', () => {
+  const agent = makeAgent().register(['primary'])
+  assert.deepEqual(agent.read('PreparedQuery.Execute', HEALTH), HEALTH)
+  assert.deepEqual(agent.read('Health.ServiceNodes', HEALTH, { TagFilter: true, ServiceTag: 'blue' }), OTHER)
+})
+
+test("an unknown instance stays if the agent's token would leave it in the catalog, unless it was the agent's", () => {
+  const old = { ...HEALTH, KnownLeader: false }
+  const agent = makeAgent()
+  agent.state.removesUnknownRows = false
+  agent.state.services.delete('db')
+  assert.deepEqual(agent.report('passing').read('Health.ServiceNodes', old).Nodes, HEALTH.Nodes)
+  agent.register().state.dropService('db')
+  assert.deepEqual(agent.read('Health.ServiceNodes', old).Nodes, OTHER.Nodes)
 })
 
 test("with enable_tag_override the catalog's tags count, unless the agent's are newer", () => {

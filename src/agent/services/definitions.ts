@@ -22,7 +22,7 @@ import type { RuntimeConfig } from '../config/runtime.ts'
 
 type DefinitionsConfig = Pick<
   RuntimeConfig,
-  'services' | 'checks' | 'sidecarPorts' | 'enableLocalScriptChecks' | 'nodeMeta' | 'discardCheckOutput'
+  'services' | 'checks' | 'sidecarPorts' | 'enableLocalScriptChecks' | 'nodeMeta' | 'discardCheckOutput' | 'dns'
 >
 
 /**
@@ -61,7 +61,8 @@ export function localDefinitions(config: DefinitionsConfig, others: Iterable<Nod
     if (error !== undefined) throw refused(`Failed to register check '${check.name}': ${error}`, 'invalid-check')
     return standaloneRegistration(check, check.token)
   })
-  return { services, checks, meta: config.nodeMeta, discardCheckOutput: config.discardCheckOutput }
+  const { nodeMeta: meta, discardCheckOutput, dns } = config
+  return { services, checks, meta, discardCheckOutput, strictTags: dns.strictTags }
 }
 
 /** The services and sidecars that name their ports, which take precedence over automatically assigned ones. */

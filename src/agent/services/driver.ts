@@ -18,6 +18,7 @@ import { ConnectionLost } from '../network/rpc/pool.ts'
 import { watchAlias } from './alias.ts'
 import { followCentral } from './central.ts'
 import { localFiles } from './files.ts'
+import type { UnsyncedRemovals } from './unsynced-removals.ts'
 
 export interface LocalDriverDeps {
   host: Host
@@ -26,6 +27,7 @@ export interface LocalDriverDeps {
   /** See `OwnName` in agent/network/gossip. */
   ownName: { readonly contested: Promise<void> | undefined }
   unsyncedTag: UnsyncedTag
+  unsyncedRemovals: Pick<UnsyncedRemovals, 'record'>
   resolveToken: ResolveToken
   /** Aborted at shutdown, which ends all waits for changes. */
   stopping: AbortSignal
@@ -150,6 +152,7 @@ export class LocalDriver {
       case 'retagged':
         return
       case 'announce':
+        void this.#deps.unsyncedRemovals.record(effect.removals)
         return this.#deps.unsyncedTag.announce(effect.text)
       case 'done':
         return void this.#finishWhenWritten(effect.ticket)

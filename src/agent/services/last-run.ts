@@ -28,11 +28,14 @@ export async function readLastRun(
   return isShort ? { outage: false, stoppedAt } : { outage: true }
 }
 
-/** @returns a function that stops recording */
+/**
+ * @param hasResults whether the agent has checks or conditional tags, whose results a short restart keeps
+ * @returns a function that stops recording
+ */
 export function recordLastRun(
   host: Pick<Host, 'date' | 'now' | 'wake'>,
   disk: Pick<Disk, 'writeFile' | 'appendFile'>,
-  hasChecks: () => boolean,
+  hasResults: () => boolean,
 ): () => Promise<void> {
   let lines = 0
   let writing: Promise<void> | undefined
@@ -50,13 +53,13 @@ export function recordLastRun(
   }
 
   function tick(): void {
-    if (lines === 0 || hasChecks()) void record()
+    if (lines === 0 || hasResults()) void record()
     cancel = host.wake(host.now() + INTERVAL_MS, tick)
   }
 
   tick()
   return async () => {
     cancel()
-    await (hasChecks() ? record() : writing)
+    await (hasResults() ? record() : writing)
   }
 }

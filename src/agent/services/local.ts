@@ -30,6 +30,7 @@ import { LocalDriver, type LocalDriverDeps } from './driver.ts'
 import { readLastRun, recordLastRun } from './last-run.ts'
 import { OwnDrains } from './own-drains.ts'
 import { openSidecarPorts } from './sidecar-ports.ts'
+import { openUnsyncedRemovals } from './unsynced-removals.ts'
 
 export interface RunningLocal {
   self: Pick<
@@ -73,7 +74,7 @@ export interface RunningLocal {
   flush(): Promise<void>
 }
 
-export interface LocalDeps extends LocalDriverDeps {
+export interface LocalDeps extends Omit<LocalDriverDeps, 'unsyncedRemovals'> {
   config: RuntimeConfig
   carryOver: CarryOver
   /** Consul version reported to the catalog. */
@@ -105,7 +106,8 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     },
   })
   host.metrics.gauge('agent.unsynced', () => Number(core.cannotSync))
-  const driver = new LocalDriver(core, deps)
+  const unsyncedRemovals = await openUnsyncedRemovals(disk, host.log)
+  const driver = new LocalDriver(core, { ...deps, unsyncedRemovals })
   const { driven, central, files } = driver
   disposables.defer(files.close)
   disposables.defer(() => driver.stop())
@@ -139,10 +141,12 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const sidecarPorts = await openSidecarPorts(disk, host.log)
   // The persisted services are restored after the configured ones, but already hold their ports.
   const loaded = load(config, [...sidecarPorts.previous, ...persistedServices(restored)])
-  driven.send({ kind: 'restore', date: host.date(), files: restored, ...lastRun, handover })
+  const removals = unsyncedRemovals.previous
+  driven.send({ kind: 'restore', date: host.date(), files: restored, ...lastRun, handover, removals })
   driven.send({ kind: 'cluster-size', nodes: deps.members() })
   await loaded
-  if (config.dataDir !== '') disposables.defer(recordLastRun(host, disk, () => core.checks().length > 0))
+  const hasResults = () => core.checks().length > 0 || core.conditionalTags().length > 0
+  if (config.dataDir !== '') disposables.defer(recordLastRun(host, disk, hasResults))
 
   return {
     self: {
@@ -253,6 +257,7 @@ function localOptions({ config, nodeId, version, tokens, host }: OptionsDeps): L
     checkOutputMaxSize: config.checkOutputMaxSize,
     exposePorts: config.exposePorts,
     centralConfig: config.centralConfig,
+    aclsEnabled: config.acl.enabled,
     remoteScripts: config.enableScriptChecks,
     durable: config.dataDir !== '',
     tokens: {

@@ -2,6 +2,7 @@
  * The cases in which a client agent changes its cluster. It stays unless a row of the table applies, so the order of
  * the rows decides only what the change is called. Source: docs/internals/cluster-identity.md.
  */
+import { type DecisionTable, decide } from '../../base/data/decision-table.ts'
 
 /** What has led the agent to the other cluster. */
 export type Lead =
@@ -42,12 +43,10 @@ export interface Encounter {
 /** An agent moves because its operator wants it to, follows the successor of its cluster, or returns from one. */
 export type Change = 'move' | 'follow' | 'return'
 
-type Condition = { [Fact in keyof Encounter]?: Encounter[Fact] | readonly Encounter[Fact][] }
-
 const LIST = ['new-list', 'known-list'] as const
 const NOT_OWN_POOL = ['silent', 'none'] as const
 
-const RULES: readonly [Change, Condition][] = [
+const RULES: DecisionTable<Change, Encounter> = [
   ['return', { standing: 'former', lead: LIST, restOfList: NOT_OWN_POOL }],
   // One old server that is switched on by mistake must not draw the agents away.
   ['return', { standing: 'former', lead: [...LIST, 'memory'], hasQuorum: true }],
@@ -69,10 +68,5 @@ const RULES: readonly [Change, Condition][] = [
 
 /** @returns undefined if the agent stays */
 export function decideChange(encounter: Encounter): Change | undefined {
-  return RULES.find(([, condition]) => holds(condition, encounter))?.[0]
-}
-
-function holds(condition: Condition, encounter: Encounter): boolean {
-  const facts = Object.keys(condition) as (keyof Encounter)[]
-  return facts.every((fact) => [condition[fact]].flat().includes(encounter[fact]))
+  return decide(RULES, encounter)
 }

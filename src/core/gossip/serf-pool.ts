@@ -427,7 +427,7 @@ export class Pool implements Serf, Delegate {
 
   meta(): Uint8Array {
     const tags = this.#affiliation.withClusterTag(this.#tags)
-    // A report yields to the other tags. The leader then leaves the node's marks as they are.
+    // A report yields to the other tags. The leader then leaves the node's unsynced checks as they are.
     for (const text of this.#unsyncedTag === undefined ? [] : [this.#unsyncedTag, STARTING]) {
       const meta = this.#encodeTags({ ...tags, [UNSYNCED_TAG]: text })
       if (meta.length <= META_BYTES_MAX) return meta

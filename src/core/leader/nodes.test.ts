@@ -249,62 +249,65 @@ function withAgent() {
     Object.assign(server.members.get('a')!.tags, { id: ID }, text !== undefined && { [UNSYNCED_TAG]: text })
     server.send(input)
   }
-  const marksAt = (time: number) => {
+  const checksAt = (time: number) => {
     server.runTo(time)
     return server.store.read((txn) => [...txn.prefix('checks', checkKey('a', '_'))].map(({ CheckID }) => CheckID))
   }
   announce(undefined, 'join')
   server.sync('a')
   server.runTo(20_000)
-  return { server, announce, marksAt }
+  return { server, announce, checksAt }
 }
 
-const MARK = unsyncedCheckId('failing', 'web')
+const FAILING = unsyncedCheckId('failing', 'web')
 const WEB_FAILS = `1:0:${shortHash(statements.notCritical('web'))}:0:`
 
-test('a mark goes with the report, as when its agent is rolled back', () => {
-  const { announce, marksAt } = withAgent()
+test('an unsynced check goes with the report, as when its agent is rolled back', () => {
+  const { announce, checksAt } = withAgent()
   for (const [step, text] of [undefined, '2:of a later version'].entries()) {
     announce(WEB_FAILS)
-    assert.deepEqual(marksAt(21_000 + 2000 * step), [MARK])
+    assert.deepEqual(checksAt(21_000 + 2000 * step), [FAILING])
     announce(text)
-    assert.deepEqual(marksAt(22_000 + 2000 * step), [])
+    assert.deepEqual(checksAt(22_000 + 2000 * step), [])
   }
 })
 
 test('an old report does not undo a later sync, unless it stands for long', () => {
-  const { server, announce, marksAt } = withAgent()
+  const { server, announce, checksAt } = withAgent()
   announce(WEB_FAILS)
-  server.apply({ type: 'Deregister', body: { Datacenter: 'dc1', Node: 'a', ServiceID: '', CheckID: MARK, Token: '' } })
-  assert.deepEqual([marksAt(34_000), marksAt(35_000)], [[], [MARK]])
+  server.apply({
+    type: 'Deregister',
+    body: { Datacenter: 'dc1', Node: 'a', ServiceID: '', CheckID: FAILING, Token: '' },
+  })
+  assert.deepEqual([checksAt(34_000), checksAt(35_000)], [[], [FAILING]])
 })
 
-test('a report that was on its way during a sync marks nothing', () => {
-  const { server, announce, marksAt } = withAgent()
+test('a report that was on its way during a sync adds no check', () => {
+  const { server, announce, checksAt } = withAgent()
   const Service = aService({ ID: 'web', Service: 'web', Port: 81 })
   server.register('a', { ID, NodeMeta: AGENT_META, SkipNodeUpdate: true, Service })
   announce(WEB_FAILS)
-  assert.deepEqual(marksAt(21_500), [])
+  assert.deepEqual(checksAt(21_500), [])
   announce(undefined)
-  assert.deepEqual(marksAt(90_000), [])
+  assert.deepEqual(checksAt(90_000), [])
 })
 
-test('a node that returns before its first sync gets its marks before it passes', () => {
-  const { server, announce, marksAt } = withAgent()
+test('a node that returns before its first sync gets its unsynced checks before it passes', () => {
+  const { server, announce, checksAt } = withAgent()
   announce(STARTING)
-  assert.deepEqual(marksAt(21_000), [])
+  assert.deepEqual(checksAt(21_000), [])
   announce(undefined, 'failed')
   announce(STARTING, 'join')
-  assert.deepEqual(marksAt(22_000), [MARK])
-  const mark = server.store.read((txn) => txn.get('checks', checkKey('a', MARK)))!
+  assert.deepEqual(checksAt(22_000), [FAILING])
+  const unsynced = server.store.read((txn) => txn.get('checks', checkKey('a', FAILING)))!
   assert.equal(server.serfHealth('a')!.Status, 'passing')
-  assert.ok(mark.ModifyIndex < server.serfHealth('a')!.ModifyIndex)
+  assert.ok(unsynced.ModifyIndex < server.serfHealth('a')!.ModifyIndex)
 })
 
 test('a forged report that refutes everything leaves the node and the service consul alone', () => {
-  const { server, announce, marksAt } = withAgent()
+  const { server, announce, checksAt } = withAgent()
   server.register('a', { ID, Service: aService({ ID: 'consul', Service: 'consul' }) })
   announce('1:0::9:AAAA')
-  assert.deepEqual(marksAt(21_000), [unsyncedCheckId('excluded', 'web')])
+  assert.deepEqual(checksAt(21_000), [unsyncedCheckId('excluded', 'web')])
   assert.equal(server.serfHealth('a')!.Status, 'passing')
 })

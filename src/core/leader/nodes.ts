@@ -82,7 +82,7 @@ export type NodesInput =
   | { kind: 'member'; event: MemberEventKind; member: SerfMember }
   /**
    * A commit has changed a node or its serfHealth check, or was a sync of the agent with the node ID `syncedBy`.
-   * With `instance`, it was a sync of that service ID, or the removal of its mark.
+   * With `instance`, it was a sync of that service ID, or the removal of its unsynced check.
    */
   | { kind: 'commit'; name: string; syncedBy?: string; instance?: string | undefined }
   | { kind: 'scanned'; names: readonly string[] }
@@ -108,8 +108,8 @@ interface Entry {
   write: 'none' | 'current' | 'outdated'
   /** Consecutive failed writes. */
   failures: number
-  /** The node is compared again after the write in flight, since its marks and its other rows are written apart. */
-  isMarking?: boolean
+  /** The node is compared again after the write in flight, since its unsynced checks and its other rows are written apart. */
+  needsSecondWrite?: boolean
   /** When a report counts that a recent sync has overtaken. */
   reviewAt?: Instant | undefined
 }
@@ -341,7 +341,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
 
   #decide(txn: ReadTxn, entry: Entry): Reconciliation | undefined {
     const { name, state, event, failures } = entry
-    entry.isMarking = false
+    entry.needsSecondWrite = false
     entry.reviewAt = undefined
     if (state.kind === 'unknown')
       return reconcileUnknown(txn, name, this.#verdict(txn, name, state), this.#sources.isPeer, this.#self)
@@ -354,16 +354,16 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     const node = reconcileNode(txn, name, members.map(gossipMember), this.#self, event === 'join' ? name : undefined)
     const alive = members.find(({ status }) => status === 'alive')
     if (alive === undefined) return node
-    const marks = reconcileUnsynced(txn, alive, {
+    const unsynced = reconcileUnsynced(txn, alive, {
       now: this.#now,
       syncs: this.#syncs,
       datacenter: this.#self.datacenter,
     })
-    entry.reviewAt = marks.reviewAt
-    // Marks precede the serfHealth of a returning node, unless their write keeps failing.
-    entry.isMarking =
-      marks.write !== undefined || (node?.command !== undefined && alive.tags[UNSYNCED_TAG] !== undefined)
-    return marks.write === undefined || (node?.command && failures > IMMEDIATE_RETRIES) ? node : marks.write
+    entry.reviewAt = unsynced.reviewAt
+    // Unsynced checks precede the serfHealth of a returning node, unless their write keeps failing.
+    entry.needsSecondWrite =
+      unsynced.write !== undefined || (node?.command !== undefined && alive.tags[UNSYNCED_TAG] !== undefined)
+    return unsynced.write === undefined || (node?.command && failures > IMMEDIATE_RETRIES) ? node : unsynced.write
   }
 
   /**
@@ -386,7 +386,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     if (!this.#isLeading) {
       if (entry.state.kind !== 'unknown') this.#forget(entry)
     } else if (isOutdated) this.#compare(entry)
-    else if (failure === undefined && entry.isMarking) this.#due.set(entry, this.#now)
+    else if (failure === undefined && entry.needsSecondWrite) this.#due.set(entry, this.#now)
     else if (failure === undefined) this.#settle(entry)
     else this.#retry(entry, failure)
   }
@@ -453,8 +453,8 @@ export function changedNodes({ command, changes }: Commit): NodesInput[] {
     const { Node, ID, Service, Checks } = command.body
     inputs.push({ kind: 'commit', name: Node, syncedBy: ID, instance: Service?.ID ?? Checks?.[0]?.ServiceID })
   } else if (command?.type === 'Deregister' && unsyncedKindOf(command.body.CheckID ?? '') !== undefined) {
-    const mark = changes.find(({ table }) => table === 'checks')?.before as HealthCheck | undefined
-    inputs.push({ kind: 'commit', name: command.body.Node, instance: mark?.ServiceID })
+    const removed = changes.find(({ table }) => table === 'checks')?.before as HealthCheck | undefined
+    inputs.push({ kind: 'commit', name: command.body.Node, instance: removed?.ServiceID })
   }
   for (const { table, before, after } of changes) {
     if (table !== 'nodes' && table !== 'checks') continue

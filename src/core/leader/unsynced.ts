@@ -1,10 +1,9 @@
 /**
- * Compares the instances of a node with what its agent reports by gossip (model/cluster/unsynced-report.ts), on the leader.
- * It only ever adds or removes marks (model/catalog/unsynced-check.ts). nodes.ts decides when.
+ * Compares the instances of a node with its agent's unsynced report (model/cluster/unsynced-report.ts), on the leader.
+ * It only ever adds or removes unsynced checks. unsynced-rules.ts decides which, and nodes.ts when.
  */
 import { fold } from '../../base/text/text.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import type { NodeService } from '../../model/catalog/catalog.ts'
 import { drainIdOf } from '../../model/catalog/drain-check.ts'
 import {
   type HealthCheck,
@@ -21,18 +20,21 @@ import {
   unsyncedCheckId,
   unsyncedKindOf,
 } from '../../model/catalog/unsynced-check.ts'
-import {
-  decodeUnsyncedReport,
-  STARTING,
-  statements,
-  UNSYNCED_TAG,
-  type UnsyncedReport,
-} from '../../model/cluster/unsynced-report.ts'
+import { decodeUnsyncedReport, STARTING, UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
 import type { Command } from '../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { checkKey, nodeKey, nodePrefix, nodeServicePrefix } from '../store/engine/tables.ts'
 import type { GossipMember, Reconciliation } from './reconcile.ts'
+import {
+  AT_START,
+  decideOutcome,
+  nodeHealthIn,
+  type Outcome,
+  type Reason,
+  reportedOf,
+  type Situation,
+} from './unsynced-rules.ts'
 
 const OPS_MAX = 128
 /** An agent reports no sooner than 3 s after a sync, so a report that arrives within this time was sent before it. */
@@ -43,11 +45,10 @@ const OUTDATED_MS: Millis = 15_000
 const REASONS = {
   deregistered: ['excluded', 'The instance is deregistered'],
   maintenance: ['excluded', 'The instance is in maintenance'],
-  untagged: ['excluded', LOST_TAG],
+  'lost-role': ['excluded', `${LOST_TAG} that names a role`],
   critical: ['failing', 'A check of the instance is critical'],
   unchecked: ['failing', 'The instance has not been checked since its agent started'],
-} as const satisfies Record<string, [UnsyncedKind, string]>
-type Reason = keyof typeof REASONS
+} as const satisfies Record<Reason, [UnsyncedKind, string]>
 
 /** Remembers the latest syncs, since gossip is slower than RPC and an older report must not undo them. */
 export class RecentSyncs {
@@ -72,90 +73,90 @@ export class RecentSyncs {
   }
 }
 
-export interface MarkChanges {
+export interface UnsyncedChanges {
   write?: Reconciliation
-  /** Set if a mark must wait until then. */
+  /** Set if a check must wait until then. */
   reviewAt?: Instant
 }
 
+type Member = Pick<GossipMember, 'name' | 'tags'>
+
 export function reconcileUnsynced(
   txn: ReadTxn,
-  member: Pick<GossipMember, 'name' | 'tags'>,
-  context: { now: Instant; syncs: RecentSyncs; datacenter: string },
-): MarkChanges {
+  member: Member,
+  { now, syncs, datacenter }: { now: Instant; syncs: RecentSyncs; datacenter: string },
+): UnsyncedChanges {
   const { name, tags } = member
   const tag = tags[UNSYNCED_TAG] ?? ''
-  const report = decodeUnsyncedReport(tag)
-  const obsolete = new Map<string, HealthCheck>()
-  for (const kind of UNSYNCED_KINDS)
-    for (const mark of txn.prefix('checks', checkKey(name, UNSYNCED_PREFIXES[kind])))
-      obsolete.set(fold(mark.CheckID), mark)
   const added: HealthCheck[] = []
-  const changes: MarkChanges = {}
-  // The rows of the name's former owner are none of this agent's business.
-  if ((report !== undefined || tag === STARTING) && txn.get('nodes', nodeKey(name))?.ID === tags.id) {
-    const isReturning = txn.get('checks', checkKey(name, SERF_HEALTH))?.Status === 'critical'
-    const ofNode = statusInCatalog(txn, name, '')
-    for (const { Service } of txn.prefix('services', nodePrefix(name))) {
-      if (Service.ID === 'consul') continue
-      const { ID } = Service
-      const reason = report ? reasonOf(report, Service, ofNode, statusInCatalog(txn, name, ID)) : 'unchecked'
-      const isMarked = (kind: UnsyncedKind) => obsolete.delete(fold(unsyncedCheckId(kind, ID)))
-      // A report that had no room for some instances does not show that this one has recovered.
-      if (reason === undefined && report !== undefined && report.omitted > 0) UNSYNCED_KINDS.forEach(isMarked)
-      if (reason === undefined) continue
-      // Without a result, an instance stays as it is: in discovery after a quick restart, and otherwise out.
-      if (reason === 'unchecked' && (UNSYNCED_KINDS.filter(isMarked).length > 0 || !isReturning)) continue
-      if (isMarked(REASONS[reason][0])) continue
-      const trustedAt = Math.max(...[ID, ''].map((id) => context.syncs.trustedAt(name, id, tag)))
-      // A write from before a partition may arrive after it. A mark takes nothing from a node that is still failed.
-      if (trustedAt <= context.now || (isReturning && reason !== 'unchecked')) added.push(markOf(name, ID, reason))
+  /** The folded IDs of the checks that stay. */
+  const kept = new Set<string>()
+  const changes: UnsyncedChanges = {}
+  for (const [id, situation] of situationsOf(txn, member)) {
+    let outcome: Outcome = decideOutcome(situation)
+    if (outcome !== 'keep' && outcome !== 'remove') {
+      const [kind] = REASONS[outcome]
+      const trustedAt = Math.max(syncs.trustedAt(name, id, tag), syncs.trustedAt(name, '', tag))
+      // A write from before a partition may arrive after it. A check takes nothing from a node that is still failed.
+      const isTrusted = trustedAt <= now || (situation.isReturning && outcome !== 'unchecked')
+      if (hasCheck(txn, name, kind, id)) kept.add(fold(unsyncedCheckId(kind, id)))
+      else if (isTrusted) added.push(checkOf(name, id, outcome))
       else {
-        UNSYNCED_KINDS.forEach(isMarked)
+        outcome = 'keep'
         changes.reviewAt = Math.min(trustedAt, changes.reviewAt ?? trustedAt)
       }
     }
+    if (outcome === 'keep') for (const kind of UNSYNCED_KINDS) kept.add(fold(unsyncedCheckId(kind, id)))
   }
-  const write = writeOf(name, added, [...obsolete.values()], context.datacenter)
+  const existing = UNSYNCED_KINDS.flatMap((kind) => [...txn.prefix('checks', checkKey(name, UNSYNCED_PREFIXES[kind]))])
+  const removed = existing.filter(({ CheckID }) => !kept.has(fold(CheckID)))
+  const write = writeOf(name, added, removed, datacenter)
   return write === undefined ? changes : { ...changes, write }
 }
 
-interface CatalogStatus {
-  isCritical: boolean
-  isInMaintenance: boolean
-}
-
-/** By the checks that the agent has synced. The others may end at any time. */
-function statusInCatalog(txn: ReadTxn, node: string, serviceId: string): CatalogStatus {
-  const status = { isCritical: false, isInMaintenance: false }
-  for (const { CheckID, Status } of txn.by('checks-by-node-service', nodeServicePrefix(node, serviceId))) {
-    if (Status !== 'critical' || CheckID === SERF_HEALTH || drainIdOf(CheckID) || unsyncedKindOf(CheckID)) continue
-    status.isCritical = true
-    status.isInMaintenance ||= CheckID === NODE_MAINTENANCE || CheckID.startsWith(SERVICE_MAINTENANCE_PREFIX)
+/** By service ID. It yields nothing for a member that can sync. */
+function* situationsOf(txn: ReadTxn, { name, tags }: Member): Iterable<[string, Situation]> {
+  const report = decodeUnsyncedReport(tags[UNSYNCED_TAG])
+  if (report === undefined && tags[UNSYNCED_TAG] !== STARTING) return
+  // The rows of the name's former owner are none of this agent's business.
+  if (txn.get('nodes', nodeKey(name))?.ID !== tags.id) return
+  const isReturning = txn.get('checks', checkKey(name, SERF_HEALTH))?.Status === 'critical'
+  const isReportPartial = report !== undefined && report.omitted > 0
+  const nodeChecks = syncedChecks(txn, name, '')
+  const nodeCheckIds = nodeChecks.map(({ CheckID }) => CheckID)
+  const ofNode = report === undefined ? 'unchecked' : nodeHealthIn(report, nodeCheckIds)
+  const criticalOfNode = nodeChecks.filter(isCritical)
+  for (const { Service } of txn.prefix('services', nodePrefix(name))) {
+    const { ID } = Service
+    if (ID === 'consul') continue
+    const reported = report === undefined ? AT_START : reportedOf(report, Service, ofNode)
+    const catalog = statusOf([...criticalOfNode, ...syncedChecks(txn, name, ID).filter(isCritical)])
+    const existing = UNSYNCED_KINDS.findLast((kind) => hasCheck(txn, name, kind, ID)) ?? 'none'
+    yield [ID, { ...reported, catalog, existing, isReturning, isReportPartial }]
   }
-  return status
 }
 
-function reasonOf(
-  { refutes }: UnsyncedReport,
-  { ID, Service, Tags, EnableTagOverride }: NodeService,
-  ofNode: CatalogStatus,
-  own: CatalogStatus,
-): Reason | undefined {
-  if (ofNode.isInMaintenance || own.isInMaintenance) return undefined
-  const isRefuted = (statement: (id: string) => string) => refutes(statement(ID)) || refutes(statement(''))
-  if (refutes(statements.registered(ID, Service))) return 'deregistered'
-  if (isRefuted(statements.inService)) return 'maintenance'
-  const hasOwnTags = !EnableTagOverride || refutes(statements.tagsOverridden(ID))
-  const lacksTag = Tags?.some((tag) => refutes(statements.tagged(ID, tag)))
-  if (lacksTag && hasOwnTags) return 'untagged'
-  if (lacksTag && refutes(statements.knowsCatalog)) return 'unchecked'
-  if (ofNode.isCritical || own.isCritical) return undefined
-  if (isRefuted(statements.notCritical)) return 'critical'
-  return isRefuted(statements.checked) ? 'unchecked' : undefined
+const isCritical = ({ Status }: HealthCheck) => Status === 'critical'
+
+function hasCheck(txn: ReadTxn, node: string, kind: UnsyncedKind, serviceId: string): boolean {
+  return txn.get('checks', checkKey(node, unsyncedCheckId(kind, serviceId))) !== undefined
 }
 
-function markOf(Node: string, ServiceID: string, reason: Reason): HealthCheck {
+/** Without the checks that the servers own, which may end at any time. */
+function syncedChecks(txn: ReadTxn, node: string, serviceId: string): HealthCheck[] {
+  const isServers = (id: string) =>
+    id === SERF_HEALTH || drainIdOf(id) !== undefined || unsyncedKindOf(id) !== undefined
+  const all = [...txn.by('checks-by-node-service', nodeServicePrefix(node, serviceId))]
+  return all.filter(({ CheckID }) => !isServers(CheckID))
+}
+
+function statusOf(critical: readonly HealthCheck[]): Situation['catalog'] {
+  const isMaintenance = (id: string) => id === NODE_MAINTENANCE || id.startsWith(SERVICE_MAINTENANCE_PREFIX)
+  if (critical.some(({ CheckID }) => isMaintenance(CheckID))) return 'maintenance'
+  return critical.length > 0 ? 'critical' : 'passing'
+}
+
+function checkOf(Node: string, ServiceID: string, reason: Reason): HealthCheck {
   const [kind, text] = REASONS[reason]
   // Clients show the notes of a maintenance check, and the output of any other.
   const Output = `${text}, says its agent, which has not synced with the servers`
@@ -163,7 +164,7 @@ function markOf(Node: string, ServiceID: string, reason: Reason): HealthCheck {
   return { ...NO_CHECK, Node, CheckID, Name: 'Agent cannot sync', Status: 'critical', ServiceID, Notes: Output, Output }
 }
 
-/** Additions go first, so that an instance whose mark changes is never without one. */
+/** Additions go first, so that an instance whose check changes is never without one. */
 function writeOf(
   member: string,
   added: HealthCheck[],
@@ -173,8 +174,7 @@ function writeOf(
   if (added.length + removed.length === 0) return undefined
   const opOf = (Verb: 'set' | 'delete') => (Check: HealthCheck) => ({ ...NO_TXN_OP, Check: { Verb, Check } })
   const Ops: TxnOp[] = [...added.map(opOf('set')), ...removed.map(opOf('delete'))].slice(0, OPS_MAX)
-  const message =
-    added.length > 0 ? 'member has not synced, marking instances critical' : 'removing the marks of unsynced instances'
+  const message = added.length > 0 ? 'member has not synced, marking instances critical' : 'removing unsynced checks'
   return { command: { type: 'Txn', body: { Datacenter, Token: '', Ops } }, level: 'info', message, fields: { member } }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Makes an old result agree with what the agent knows of its own instances. Only bad news counts: an instance is left
- * out, or loses a tag, and none is ever added or made healthy.
+ * Makes an old result agree with what the agent knows of its own instances. An instance is left out, or loses a tag,
+ * but none is ever added or made healthy.
  */
 import { fold } from '../../base/text/text.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
@@ -117,7 +117,9 @@ export class OwnRows {
     const present = new Set(tags.map(fold))
     const isPresent = (tag: string) => present.has(fold(tag))
     if (shown.every(isPresent)) return shown
-    return wanted !== 'any' && wanted.every(isPresent) ? shown.filter(isPresent) : undefined
+    if (wanted !== 'any') return wanted.every(isPresent) ? shown.filter(isPresent) : undefined
+    // The read may or may not ask for the lost tag, and only a role is worth a healthy instance.
+    return shown.some((tag) => !isPresent(tag) && this.#own.isRole(serviceId, tag)) ? undefined : shown
   }
 
   /** The checks of the service and of the node by which the caller would reject the instance. */

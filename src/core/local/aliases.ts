@@ -143,7 +143,7 @@ function aggregate(
   for (const check of checks) {
     if (check.ServiceID !== '' && check.ServiceID !== service) continue
     if (check.ServiceID === service) found = true
-    // A drain or a lost tag is no failure, and a critical alias could end sessions or deregister its own service.
+    // A drain or a lost role is no failure, and a critical alias could end sessions or deregister its own service.
     if (drainIdOf(check.CheckID) !== undefined || unsyncedKindOf(check.CheckID) === 'excluded') continue
     if (check.Status === 'critical' || check.Status === 'warning') {
       status = check.Status

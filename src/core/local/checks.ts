@@ -60,6 +60,7 @@ export class Checks {
     const { Status, Output } = entry.check
     // A new check is critical already, so its first failure would otherwise lack its reason for minutes.
     const isFirstFailure = entry.hasResult === undefined && status === 'critical' && Output === ''
+    if (entry.hasResult === undefined) this.#state.changes += 1
     entry.hasResult = true
     if (Status === status && Output === stored) return
     entry.check = { ...entry.check, Status: status, Output: stored }

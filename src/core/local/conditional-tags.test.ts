@@ -50,6 +50,21 @@ suite('local: conditional tags', () => {
     assert.equal(after(agent, 'critical'), 'v1')
   })
 
+  test('a probe from the configuration ends with its file, although a client has registered the service again', () => {
+    const registeredAgain = () => {
+      const agent = load(new Harness().step({ kind: 'start' }), conditional({ TCP: '', ScriptArgs: ['probe'] }))
+      assert.equal(after(agent, 'passing'), 'v1,primary')
+      register(agent, web({ service: agent.local.services()[0]!.service }))
+      assert.equal(listed(agent), 'v1,primary')
+      agent.nextSettings = { remoteScripts: true }
+      return agent
+    }
+    for (const agent of [load(registeredAgain()), registeredAgain().restart().step({ kind: 'start' })]) {
+      assert.deepEqual(agent.local.conditionalTags(), [])
+      assert.equal(listed(agent), 'v1')
+    }
+  })
+
   test('after a short restart the catalog keeps the tag until the first result, but for at most 1 s', () => {
     const restarted = (outage = false) => primary().restart({}, 0, outage).step({ kind: 'start' })
     const passing = restarted()

@@ -37,7 +37,7 @@ export class ConditionalTags {
   readonly #byService = new Map<string, RunningTag[]>()
   #hasStarted = false
   /** The tags that have had no result since the agent was loaded, until the first sync. */
-  readonly #unprobed = new Set<string>()
+  readonly #holdingSync = new Set<string>()
   #firstResultsBy: Instant | null = null
 
   constructor(context: LocalContext, state: LocalState, random: Random, attempts: AttemptIds) {
@@ -55,11 +55,11 @@ export class ConditionalTags {
    * the others, and they must not become declared.
    * @returns undefined if the service has only declared tags
    */
-  taggingOf(service: NodeService, { conditionalTags = [], tagsFrom }: TagSources): Tagging | undefined {
+  taggingOf(service: NodeService, { conditionalTags = [], areConfigured, tagsFrom }: TagSources): Tagging | undefined {
     if (service.EnableTagOverride || (conditionalTags.length === 0 && tagsFrom === undefined)) return undefined
     const inherited = (tagsFrom !== undefined && this.#byService.get(tagsFrom)) || []
     const declared = declaredTags(service.Tags, [...conditionalTags, ...inherited])
-    return { declared, conditionalTags, tagsFrom }
+    return { declared, conditionalTags, areConfigured, tagsFrom }
   }
 
   /** Returns the service with the tags that it has now. */
@@ -79,7 +79,7 @@ export class ConditionalTags {
     if (!sameInstance(this.#state.service(id), service)) this.remove(id)
     const before = this.#byService.get(id) ?? []
     if (before.length + wanted.length === 0) return
-    for (const { tag } of before) if (!wanted.some((each) => each.tag === tag)) this.#stop(keyOf(id, tag))
+    for (const { tag } of before) if (!wanted.some((each) => each.tag === tag)) this.#stop(id, tag)
     const running = wanted.map((each) => this.#run(now, id, each))
     if (running.length === 0) this.#byService.delete(id)
     else this.#byService.set(id, running)
@@ -87,7 +87,7 @@ export class ConditionalTags {
   }
 
   remove(id: string): void {
-    for (const { tag } of this.#byService.get(id) ?? []) this.#stop(keyOf(id, tag))
+    for (const { tag } of this.#byService.get(id) ?? []) this.#stop(id, tag)
     if (this.#byService.delete(id)) this.#refresh(sidecarId(id))
   }
 
@@ -104,7 +104,7 @@ export class ConditionalTags {
    * @returns until when the sync waits, or null
    */
   holdsSyncUntil(): Instant | null {
-    return this.#unprobed.size > 0 ? this.#firstResultsBy : null
+    return this.#holdingSync.size > 0 ? this.#firstResultsBy : null
   }
 
   /** A warning is not a pass: `grep` and `test` say no with the exit code that means a warning. */
@@ -114,7 +114,7 @@ export class ConditionalTags {
 
   tick(now: Instant): void {
     this.#probes.tick(now)
-    if (now >= (this.#firstResultsBy ?? Number.POSITIVE_INFINITY)) this.#unprobed.clear()
+    if (now >= (this.#firstResultsBy ?? Number.POSITIVE_INFINITY)) this.#holdingSync.clear()
   }
 
   wakeAt(): Instant | null {
@@ -146,7 +146,7 @@ export class ConditionalTags {
       const running = this.#byKey.get(key)
       if (running === undefined) continue
       Object.assign(running, { isPresent, output })
-      this.#unprobed.delete(key)
+      this.#endWait(row.ID, tag)
       if (probe !== undefined) this.#probes.continueFrom(now, key, probe)
     }
     this.#refresh(row.ID)
@@ -160,8 +160,10 @@ export class ConditionalTags {
     const running = { service, tag, isPresent: false, output: '', ...old, run }
     this.#byKey.set(key, running)
     this.#probes.start(now, key, run)
+    const { unprobedTags } = this.#state
+    if (old === undefined) unprobedTags.set(service, (unprobedTags.get(service) ?? new Set<string>()).add(tag))
     if (this.#hasStarted) this.#probeNow(key)
-    else this.#unprobed.add(key)
+    else this.#holdingSync.add(key)
     return running
   }
 
@@ -170,15 +172,25 @@ export class ConditionalTags {
     this.#probes.verify(key)
   }
 
-  #stop(key: string): void {
+  #stop(service: string, tag: string): void {
+    const key = keyOf(service, tag)
     this.#probes.stop(key)
     this.#byKey.delete(key)
-    this.#unprobed.delete(key)
+    this.#endWait(service, tag)
+  }
+
+  /** Nothing waits for the tag's first result any more. */
+  #endWait(service: string, tag: string): void {
+    this.#holdingSync.delete(keyOf(service, tag))
+    const unprobed = this.#state.unprobedTags.get(service)
+    if (!unprobed?.delete(tag)) return
+    if (unprobed.size === 0) this.#state.unprobedTags.delete(service)
+    this.#state.changes += 1
   }
 
   #update(running: RunningTag, isPresent: boolean, output: string): void {
     running.output = output
-    this.#unprobed.delete(keyOf(running.service, running.tag))
+    this.#endWait(running.service, running.tag)
     if (running.isPresent === isPresent) return
     running.isPresent = isPresent
     const { service, tag } = running

@@ -18,12 +18,21 @@ export function worst(checks: Iterable<HealthCheck>): number {
 }
 
 export class Listed {
+  /** Whether a read has shown the node, and with it all its own checks. */
+  hasAllNodeChecks = false
+  /** Whether a read has shown all rows. */
+  #isComplete = false
   readonly #services = new Map<string, Pick<NodeService, 'Service' | 'Tags'>>()
   readonly #checks = new Map<string, HealthCheck>()
   readonly #checksByService = new Map<string, Set<HealthCheck>>()
 
   serviceName(id: string): string | undefined {
     return this.#services.get(fold(id))?.Service
+  }
+
+  /** Whether the catalog may have this service without the agent's knowledge. */
+  isUnknown(id: string): boolean {
+    return !this.#isComplete && !this.#services.has(fold(id))
   }
 
   tagsOf(id: string): readonly string[] {
@@ -75,7 +84,9 @@ export class Listed {
     if (siblings.size === 0) this.#checksByService.delete(key)
   }
 
-  clear(): void {
+  /** Call before adding the rows of a read from which ACLs have hidden nothing. */
+  startComplete(): void {
+    this.#isComplete = this.hasAllNodeChecks = true
     this.#services.clear()
     this.#checks.clear()
     this.#checksByService.clear()

@@ -77,7 +77,7 @@ export interface LocalService {
   configured?: true
 }
 
-type NodeSettings = Pick<LocalDefinitions, 'meta' | 'discardCheckOutput'>
+type NodeSettings = Pick<LocalDefinitions, 'meta' | 'discardCheckOutput' | 'strictTags'>
 
 export class Local implements Core<LocalInput, LocalEffect> {
   readonly #effects: LocalEffect[] = []
@@ -110,6 +110,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
       log: (level, message, fields = {}, part) =>
         this.#effects.push({ kind: 'log', part: part ?? '', level, message, fields }),
     }
+    this.#state.removesUnknownRows = !settings.aclsEnabled
     const attempts = { next: 1 }
     this.#checks = new Checks(this.#context, this.#state, random, attempts)
     this.#tags = new ConditionalTags(this.#context, this.#state, random, attempts)
@@ -202,7 +203,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
     return this.#answers.isOutage(now)
   }
 
-  /** Whether anti-entropy is without a response, or cannot write some bad reporter. */
+  /** Whether anti-entropy is without a response, or cannot write that an instance must leave discovery. */
   get cannotSync(): boolean {
     return this.#reporter.cannotSync
   }
@@ -344,7 +345,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
     const rejection = this.#registry.load(now, definitions)
     if (rejection !== undefined) return rejection
     const { meta, discardCheckOutput } = this.#context.settings
-    this.#beforeLoad = { ticket, meta, discardCheckOutput }
+    this.#beforeLoad = { ticket, meta, discardCheckOutput, strictTags: this.#state.strictTags }
     this.#configure(definitions)
     return undefined
   }
@@ -352,6 +353,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
   #configure(wanted: NodeSettings): void {
     const { settings } = this.#context
     settings.discardCheckOutput = wanted.discardCheckOutput
+    this.#state.strictTags = wanted.strictTags ?? []
+    this.#state.changes += 1
     const meta = withBuiltinMeta(wanted.meta, settings.version)
     if (JSON.stringify(meta) === JSON.stringify(settings.meta)) return
     settings.meta = meta

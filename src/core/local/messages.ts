@@ -8,6 +8,7 @@ import type { ConditionalTag } from '../../model/catalog/conditional-tags.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Locality } from '../../model/catalog/node.ts'
 import type { Origin } from '../../model/catalog/origin.ts'
+import type { StrictTags } from '../../model/catalog/roles.ts'
 import type { CentralConfigRequest, CentralDefaults } from '../../model/config-entries/central-config.ts'
 import type { ErrorCode, ErrorKind } from '../../model/errors.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
@@ -31,6 +32,14 @@ export interface UnsyncedChannel {
   room(): number
   /** The number of live members, and of those that say that they cannot sync. */
   members(): { alive: number; unsynced: number }
+}
+
+/** A deregistration that the agent has reported by gossip, and that the catalog may still lack. */
+export interface UnsyncedRemoval {
+  id: string
+  /** The service's name in the catalog. */
+  name: string
+  token: string
 }
 
 /** This node's identity in the catalog, and the settings of the local core. */
@@ -58,6 +67,8 @@ export interface LocalSettings {
   centralConfig: boolean
   /** Each returns "" if the token is not set. May be absent if ACLs are not used. */
   tokens?: LocalTokens
+  /** If so, the servers hide rows from an agent without a token, and do not say so. */
+  aclsEnabled?: boolean
   /** Whether a conditional tag that was registered over HTTP may run a program. */
   remoteScripts?: boolean
   /** Why the servers cannot store a service at present, if so. */
@@ -79,6 +90,8 @@ export interface LocalCheckRegistration {
 export interface TagSources {
   /** If a request omits them, the service keeps those that it has, as it keeps its checks. */
   conditionalTags?: readonly ConditionalTag[] | undefined
+  /** Set if they come from the configuration. They then last only as long as it has them, like its checks. */
+  areConfigured?: boolean | undefined
   /** For a sidecar that inherits its tags: the ID of its service. */
   tagsFrom?: string | undefined
 }
@@ -99,6 +112,7 @@ export interface LocalDefinitions {
   checks: LocalCheckRegistration[]
   meta: Record<string, string>
   discardCheckOutput: boolean
+  strictTags?: readonly StrictTags[]
 }
 
 /** Parsed JSON of the files in the data directory, not yet validated. */
@@ -162,6 +176,7 @@ export type LocalInput =
       /** When the previous process last ran, if that is known and was no outage. */
       stoppedAt?: WallMs | undefined
       handover?: LocalHandover | undefined
+      removals?: readonly UnsyncedRemoval[]
     }
   /** The listeners are open. Starts anti-entropy, the early attempts of the restored checks, and paused TTLs. */
   | { kind: 'start' }
@@ -231,8 +246,8 @@ export type LocalEffect =
   | { kind: 'unfollow-defaults'; id: string }
   /** A probe has changed a service's tags, which those who watch the service must learn. */
   | { kind: 'retagged'; id: string }
-  /** Set or remove the gossip tag of an agent that cannot sync. */
-  | { kind: 'announce'; text: string | undefined }
+  /** Set or remove the unsynced report, and keep its removals for the next `restore`. */
+  | { kind: 'announce'; text: string | undefined; removals: UnsyncedRemoval[] }
   /** The request took effect. Report `written` once its `store` effect has completed. */
   | { kind: 'done'; ticket: number }
   /** Respond to the caller. With a refusal, the request has been undone. */

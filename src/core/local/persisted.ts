@@ -29,8 +29,8 @@ export function persistedService(
   sources: TagSources = {},
   isRetagged = false,
 ): unknown {
-  const { conditionalTags = [], tagsFrom } = sources
-  const ConditionalTags = conditionalTags.map(({ tag, run }) => ({ Tag: tag, ChkType: run }))
+  const { conditionalTags = [], areConfigured, tagsFrom } = sources
+  const ConditionalTags = (areConfigured ? [] : conditionalTags).map(({ tag, run }) => ({ Tag: tag, ChkType: run }))
   return {
     Token: token,
     Service: service,

@@ -38,7 +38,7 @@ import type {
 } from './messages.ts'
 import { persistedCheck, persistedDefaults, persistedService, persistedState } from './persisted.ts'
 import { Rivals } from './rivals.ts'
-import { sameData, sameService } from './same.ts'
+import { sameData } from './same.ts'
 import type { LocalState, ServiceEntry } from './state.ts'
 import { registrationToken } from './tokens.ts'
 import type { Previous, UndoLog } from './undo.ts'
@@ -83,7 +83,7 @@ export class Registry {
     if (given.Service === '') return 'Service name missing'
     const service = withServiceDefaults(given)
     const id = service.ID
-    const sources = definition === undefined ? this.#keptSources(service, rest) : rest
+    const sources = definition === undefined ? this.#keptSources(service, rest) : { ...rest, areConfigured: true }
     if (service.EnableTagOverride && sources.conditionalTags?.length)
       return `Service ${quoteGo(id)}: ${NOT_WITH_OVERRIDE}; set ConditionalTags to an empty list to remove them`
     warnAboutNames(this.#context, service)
@@ -93,8 +93,9 @@ export class Registry {
     const defaults = rest.defaults && usedDefaults(rest.defaults)
     this.storeService(now, service, { ...sources, token: rest.token, definition, defaults })
     if (service.EnableTagOverride) {
-      // Repeating a registration does not undo the tags that were set in the catalog: a full sync adopts them first.
-      if (old !== undefined && sameService(old, this.#state.service(id)!)) this.#state.needsFullSync = true
+      // A registration that changes no tag does not undo those that were set in the catalog: a full sync adopts them.
+      if (old?.Service === service.Service && sameData(old.Tags ?? [], service.Tags ?? []))
+        this.#state.needsFullSync = true
       else if (old !== undefined || definition === undefined) this.#state.retagged.add(id)
     }
     this.#checks.aliases.changed(id)
@@ -230,7 +231,9 @@ export class Registry {
       return `Failed to register check '${check.Name}': ServiceID ${quoteGo(check.ServiceID)} does not exist`
     }
     for (const [id, { definition, deleted }] of [...this.#state.services]) {
-      if (definition !== undefined && !deleted && !wanted.has(id)) this.removeService(id, originOf('reload'))
+      if (deleted || wanted.has(id)) continue
+      if (definition === undefined) this.#removeConfiguredTags(now, id)
+      else this.removeService(id, originOf('reload'))
     }
     for (const [id, { configured, deleted }] of [...this.#state.checks]) {
       if (configured && !deleted && !wantedChecks.has(id)) this.removeCheck(id, originOf('reload'))
@@ -339,7 +342,16 @@ export class Registry {
     const old = this.#state.services.get(this.#state.serviceIdLike(service.ID) ?? '')?.tagging
     // A `sidecar_service` says itself whether it inherits.
     const inherited = service.LocallyRegisteredAsSidecar ? undefined : old?.tagsFrom
-    return { conditionalTags: old?.conditionalTags, tagsFrom: inherited }
+    return { conditionalTags: old?.conditionalTags, areConfigured: old?.areConfigured, tagsFrom: inherited }
+  }
+
+  /** For a service that a client has registered again, and that the configuration no longer has. */
+  #removeConfiguredTags(now: Instant, id: string): void {
+    const entry = this.#state.services.get(id)
+    if (!entry?.service || entry.deleted || !entry.tagging?.areConfigured) return
+    const { token, defaults, tagging } = entry
+    const service = withDeclaredTags(entry.registered ?? entry.service, entry)
+    this.storeService(now, service, { token, defaults, tagsFrom: tagging.tagsFrom })
   }
 
   /** The checks of a renamed service have tokens for its old name. */
@@ -403,6 +415,7 @@ export class Registry {
       deleted: false,
       configured: origin !== 'api',
       criticalSince: null,
+      ...(old?.hasResult && { hasResult: true }),
       lastOutput: old?.lastOutput ?? '',
       reapAfterMs: 0,
     })

@@ -5,6 +5,7 @@
 import { quoteGo } from '../../base/go/flags.ts'
 import type { Instant, WallMs } from '../../base/text/units.ts'
 import { ofService } from '../../model/catalog/registration-defaults.ts'
+import { NO_SERVICE } from '../../model/catalog/service.ts'
 import { isResumable } from './carry-over.ts'
 import { type Checks, catalogCheck } from './checks.ts'
 import type { ConditionalTags } from './conditional-tags.ts'
@@ -24,7 +25,7 @@ interface RestoreContext extends LocalContext {
 
 export function restoreFiles(
   context: RestoreContext,
-  { files, date, stoppedAt, handover }: LocalInput & { kind: 'restore' },
+  { files, date, stoppedAt, handover, removals = [] }: LocalInput & { kind: 'restore' },
 ): void {
   const { state } = context
   for (const raw of files.services) restoreService(context, raw)
@@ -33,6 +34,10 @@ export function restoreFiles(
   for (const id of state.checks.keys()) if (isResumable(state.check(id)?.run)) state.restoredChecks.add(id)
   for (const raw of files.states) restoreState(context, raw, date, stoppedAt)
   if (handover !== undefined) applyHandover(context, handover)
+  for (const { id, name, token } of removals) {
+    if (state.services.has(id) || state.serviceIdLike(id) !== undefined) continue
+    state.setService(id, { service: { ...NO_SERVICE, ID: id, Service: name }, token, deleted: true })
+  }
 }
 
 function restoreService({ state, registry, settings, now, log, forget }: RestoreContext, raw: unknown): void {

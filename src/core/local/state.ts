@@ -5,6 +5,7 @@
  */
 
 import { deepEqual } from '../../base/data/deep-equal.ts'
+import { dropOldest } from '../../base/data/recent.ts'
 import { fold } from '../../base/text/text.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { NodeService, ServiceAddress } from '../../model/catalog/catalog.ts'
@@ -12,6 +13,8 @@ import type { CheckSettings } from '../../model/catalog/check-settings.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Origin } from '../../model/catalog/origin.ts'
 import { ofService } from '../../model/catalog/registration-defaults.ts'
+import type { StrictTags } from '../../model/catalog/roles.ts'
+import { shortHash } from '../../model/cluster/unsynced-report.ts'
 import type { CentralDefaults } from '../../model/config-entries/central-config.ts'
 import { Listed } from './listed.ts'
 import type { TagSources } from './messages.ts'
@@ -60,7 +63,7 @@ export interface CheckEntry {
   proxyAddress?: string | undefined
   /** When the check last became critical; null if it is not critical. */
   criticalSince: Instant | null
-  /** Set by its first result. */
+  /** Set by its first result, and kept with its status when it is registered again. */
   hasResult?: true
   /** The output of a TTL check's last update. */
   lastOutput: string
@@ -77,6 +80,9 @@ export function overlap(few: Ids, many: Ids): boolean {
   return TABLES.some((table) => [...few[table]].some((id) => many[table].has(id)))
 }
 
+/** The number of synced deregistrations that the agent remembers. */
+const REMOVED_MAX = 1024
+
 export class LocalState {
   readonly services = new Map<string, ServiceEntry>()
   readonly checks = new Map<string, CheckEntry>()
@@ -91,10 +97,16 @@ export class LocalState {
   readonly formerOwners = new Set<string>()
   /** IDs of the services with `EnableTagOverride` whose own tags are newer than the catalog's. */
   readonly retagged = new Set<string>()
+  /** By service ID: the conditional tags whose probes have had no result. */
+  readonly unprobedTags = new Map<string, Set<string>>()
+  /** In order of precedence. */
+  strictTags: readonly StrictTags[] = []
+  /** Whether a full sync is known to remove the rows of this node that the agent does not have. */
+  removesUnknownRows = true
   nodeDirty = true
   /** Set whenever an entry becomes dirty. A sync resets it. */
   touched = false
-  /** Counts those occasions. */
+  /** Counts those occasions, and whatever else may change an unsynced report. */
   changes = 0
   /** Set whenever a service or check is added, replaced or removed. exposed.ts resets it. */
   redefined = false
@@ -107,6 +119,8 @@ export class LocalState {
   readonly #checksByService = new Map<string, Set<string>>()
   /** The latest spelling of each case-folded ID. */
   readonly #spellings = { services: new Map<string, string>(), checks: new Map<string, string>() }
+  /** The hashes of the folded IDs of the latest services that were dropped. */
+  readonly #removed = new Set<string>()
   #collected: Ids | undefined
 
   /** Adds the IDs of the entries that `run` makes dirty to `ids`. */
@@ -201,6 +215,12 @@ export class LocalState {
     this.#drop('services', id)
     this.withdrawn.delete(id)
     this.retagged.delete(id)
+    this.#removed.add(shortHash(fold(id)))
+    dropOldest(this.#removed, REMOVED_MAX)
+  }
+
+  hasRemoved(id: string): boolean {
+    return this.#removed.has(shortHash(fold(id)))
   }
 
   dropCheck(id: string): void {

@@ -8,6 +8,7 @@ import { CRITICAL, PASSING, severity, worst } from './listed.ts'
 import type { Task } from './sync-calls.ts'
 import type { InstancePlan, Planned } from './sync-plan.ts'
 import type { SyncWrites } from './sync-writes.ts'
+import { Verdicts } from './verdicts.ts'
 
 /** One request. */
 interface Batch {
@@ -120,14 +121,22 @@ export class InstanceSync {
     return services.has(this.#plan.id) || this.#plan.health.some(({ CheckID }) => checks.has(CheckID))
   }
 
-  /** An instance with a warning still serves, so it stays, unless the removal of a check would make it passing. */
+  /**
+   * An instance with a warning still serves, and so may one whose check has had no result. It stays, unless the removal
+   * of a check would make it passing.
+   */
   *#withdraw(): Task {
     const { state, log } = this.#writes.deps
     const { id, health } = this.#plan
     if (state.withdrawn.has(id) || state.listed.floor(health) >= worst(health)) return
-    const failing = health.find((check) => severity(check) === worst(health))!
+    const verdicts = new Verdicts(state)
+    const worstChecks = health.filter((check) => severity(check) === worst(health))
+    const failed = worstChecks.find(
+      (check) => severity(check) === CRITICAL && verdicts.ofCheck(check.CheckID) === 'critical',
+    )
     const isRemoved = (row: HealthCheck) => severity(row) > PASSING && state.check(row.CheckID) === undefined
-    if (severity(failing) < CRITICAL && !state.listed.checksOf(id).some(isRemoved)) return
+    if (failed === undefined && !state.listed.checksOf(id).some(isRemoved)) return
+    const failing = failed ?? worstChecks[0]!
     if (!(yield* this.#writes.deregister({ ServiceID: id }, state.services.get(id)))) return
     state.withdrawn.add(id)
     this.#writes.unwritten.services.add(id)

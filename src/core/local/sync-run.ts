@@ -4,12 +4,13 @@
  * serfHealth and the `consul` service. Source: Consul's agent/local/state.go.
  */
 import type { Instant } from '../../base/text/units.ts'
+import { isAuthenticated } from '../../model/acl/acl.ts'
 import type { IndexedNodeServiceList } from '../../model/catalog/catalog.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
-import { LOST_TAG, unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
+import { UNSYNCED_KINDS, unsyncedCheckId, unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import { isAclError } from '../../model/errors.ts'
 import type { Reply } from '../../model/rpc.ts'
-import { compareChecks, compareServices, logRemovedServices, recoverExposedPorts } from './compare.ts'
+import { compareChecks, compareServices, logRemovedServices, recoverExposedPorts, recoverRetagged } from './compare.ts'
 import { worst } from './listed.ts'
 import { sameNodeInfo } from './same.ts'
 import { TABLES } from './state.ts'
@@ -46,6 +47,8 @@ export class SyncRun {
   /** The stage's remaining tasks, the next one last. */
   #queue: Task[] = []
   #callsMax: number
+  /** Whether ACLs apply to its reads, which have no token. */
+  #isAnonymous = false
   #catalogNode: IndexedNodeServiceList | undefined
   #catalogChecks: Reply<'Health.NodeChecks'> | undefined
   /** The catalog's rows of restored checks and of serfHealth, as read with any token. */
@@ -122,15 +125,32 @@ export class SyncRun {
       ...plan.otherNodeChecks.map((check) => writes.nodeCheck(check)),
       ...Array.from(plan.removedChecks, ([id, entry]) => writes.removeCheck(id, entry)),
     ]
-    if (this.options.full) yield this.#obsoleteMarks().map((id) => writes.removeMark(id))
+    if (!this.options.full) return
+    state.removesUnknownRows = this.#hasReadAll() && !writes.isAgentDenied
+    yield this.#removalsOfUnsyncedChecks()
   }
 
-  #obsoleteMarks(): string[] {
+  #removalsOfUnsyncedChecks(): Task[] {
     const { reporter } = this.#deps
-    const { HealthChecks, ResultsFilteredByACLs = false } = this.#catalogChecks ?? { ResultsFilteredByACLs: true }
-    const marks = (HealthChecks ?? []).filter(({ CheckID }) => unsyncedKindOf(CheckID) !== undefined)
+    const checks = this.#catalogChecks?.HealthChecks ?? []
+    const found = checks.filter(({ CheckID }) => unsyncedKindOf(CheckID) !== undefined)
+    const seen = new Set(this.#catalogChecks && this.#catalogNode?.NodeServices?.Services?.map(({ ID }) => ID))
+    const hasReadAll = this.#hasReadAll()
+    const isHidden = (id: string) => !hasReadAll && !seen.has(id)
+    const foundIds = new Set(found.map(({ CheckID }) => CheckID))
+    const owners = found.map(({ ServiceID }) => ServiceID)
     reporter.assessor.confirmed()
-    return reporter.obsoleteMarks(new Map(marks.map((mark) => [mark.CheckID, mark.ServiceID])), !ResultsFilteredByACLs)
+    return reporter.instancesToClear(owners, isHidden, this.writes.unwritten).map((id) => {
+      const candidates = UNSYNCED_KINDS.map((kind) => unsyncedCheckId(kind, id))
+      const checkIds = candidates.filter((each) => isHidden(id) || foundIds.has(each))
+      return this.writes.removeUnsyncedChecks(id, checkIds)
+    })
+  }
+
+  /** Whether ACLs have hidden no row. The servers do not tell an anonymous caller. */
+  #hasReadAll(): boolean {
+    const replies = [this.#catalogNode, this.#catalogChecks]
+    return !this.#isAnonymous && replies.every((reply) => reply !== undefined && !reply.ResultsFilteredByACLs)
   }
 
   *#unlist(id: string): Task {
@@ -151,6 +171,7 @@ export class SyncRun {
   *#readStages(): Stages {
     const { state, settings } = this.#deps
     const own = agentToken(settings)
+    this.#isAnonymous = settings.aclsEnabled === true && !isAuthenticated(own)
     yield [this.#read('Catalog.NodeServiceList', own, true), this.#read('Health.NodeChecks', own, true)]
     // The restored checks that the agent's token may not see are read with their own tokens.
     const unseen = [...state.restoredChecks].filter((id) => !this.#restored.has(id))
@@ -194,12 +215,10 @@ export class SyncRun {
     if (node === undefined || health === undefined) return
     if (!node.ResultsFilteredByACLs && node.NodeServices?.Node)
       logRemovedServices(this.#deps, state, node.NodeServices.Services ?? [])
-    if (!node.ResultsFilteredByACLs && !health.ResultsFilteredByACLs) state.listed.clear()
+    if (this.#hasReadAll()) state.listed.startComplete()
+    else if (node.NodeServices?.Node) state.listed.hasAllNodeChecks = true
     state.nodeDirty ||= !sameNodeInfo(node.NodeServices?.Node ?? null, settings)
-    // After a restart, only its mark shows that the catalog's tags are older than the agent's.
-    for (const { CheckID, ServiceID, Output } of health.HealthChecks ?? [])
-      if (unsyncedKindOf(CheckID) && Output.startsWith(LOST_TAG) && state.service(ServiceID))
-        state.retagged.add(ServiceID)
+    if (!this.#deps.reporter.assessor.hasSynced) recoverRetagged(state, health.HealthChecks ?? [])
     compareServices(state, node.NodeServices?.Services ?? [])
     compareChecks(this.#deps, state, checks, health.HealthChecks ?? [])
     // The rows of an earlier owner of the name may look like this agent's, but the leader is about to delete them.

@@ -5,6 +5,7 @@ import type { Fields } from '../../base/logging/log.ts'
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { originOf } from '../../model/catalog/origin.ts'
+import { unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { PASSING, severity } from './listed.ts'
 import { runsDifferently } from './same.ts'
@@ -39,6 +40,8 @@ export class SyncWrites {
   /** The first error that ends the run, and the first that concerns only some entries. */
   failure: string | null = null
   refusal: string | null = null
+  /** Whether the agent's token has turned out to lack write permission on the node. */
+  isAgentDenied = false
   /** The planned entries that are not written yet. */
   readonly unwritten = noIds()
   /** The entries whose plan is outdated. The next run follows at once, and writes them. */
@@ -53,6 +56,7 @@ export class SyncWrites {
     const { state, settings } = this.deps
     state.nodeDirty = false
     const failure = failureOf(yield registration(settings, agentToken(settings), { SkipNodeUpdate: false }))
+    this.isAgentDenied ||= failure?.cause === 'denied'
     if (failure?.cause === 'denied') return this.#report('node', { node: settings.nodeId }, failure)
     state.nodeDirty ||= failure !== undefined
     this.#report('node', {}, failure && { ...failure, cause: 'outage' })
@@ -130,8 +134,10 @@ export class SyncWrites {
     if (state.checks.get(id) === entry) state.dropCheck(id)
   }
 
-  *removeMark(CheckID: string): Task {
-    yield* this.deregister({ CheckID })
+  *removeUnsyncedChecks(serviceId: string, checkIds: readonly string[]): Task {
+    const { state, reporter } = this.deps
+    for (const CheckID of checkIds) if (!(yield* this.deregister({ CheckID }, state.services.get(serviceId)))) return
+    reporter.cleared(serviceId)
   }
 
   /**
@@ -145,11 +151,14 @@ export class SyncWrites {
     const isUnknown = entry !== undefined && ('service' in entry ? entry.service : entry.check) === null
     const origin = entry?.removal ?? originOf(isUnknown ? 'unknown-to-agent' : 'replaced')
     let failure = yield* write(settings, deregistration(settings, token, row, origin))
+    this.isAgentDenied ||= failure?.cause === 'denied'
     if (failure?.cause === 'denied' && own && own !== token)
       failure = yield* write(settings, deregistration(settings, own, row, origin))
     if (failure?.errorKind === 'unknown-service' || failure?.errorKind === 'unknown-check') failure = undefined
     if ('ServiceID' in row) this.#report('delete-service', { service: row.ServiceID }, failure)
-    else this.#report('delete-check', { check: row.CheckID }, failure)
+    // An unsynced check that is removed unseen has probably never existed.
+    else if (failure !== undefined || unsyncedKindOf(row.CheckID) === undefined)
+      this.#report('delete-check', { check: row.CheckID }, failure)
     if (failure !== undefined) return false
     if ('ServiceID' in row) state.listed.deleteService(row.ServiceID)
     else state.listed.deleteCheck(row.CheckID)

@@ -185,6 +185,8 @@ for (const [name, request] of Object.entries<RequestInput>({
     assert.deepEqual(settle(), ['db', 'web'])
     const failing = checkRegistration('c', ttl(60), { ServiceID: 'web' })
     bench.request({ kind: 'register-check', registration: { ...failing, token: 'deleted' } })
+    assert.deepEqual(settle(), ['db', 'web'], 'a check without a result is no failure')
+    bench.request({ kind: 'update-check', id: 'c', status: 'critical', output: 'down', date: 0 })
     assert.deepEqual(settle(), ['db'])
     bench.request(request)
     assert.deepEqual(settle(), ['db', 'web'])

@@ -122,12 +122,12 @@ export class Sync {
 
   #begin(now: Instant, isScheduled: boolean): void {
     const { state, settings, answers, reporter } = this.#deps
-    const full = isScheduled || state.needsFullSync || reporter.mayHaveMarks
+    const full = isScheduled || state.needsFullSync || reporter.needsFullSync
     if (isScheduled) this.#soonFull = null
     if (full) this.#nextFull = now + settings.syncInterval + this.#stagger(settings.syncInterval)
     // A server that has just restarted may not have the last status of the restored checks yet.
     const mayLag = state.restoredChecks.size > 0 || this.#needsLeaderRead || now - this.#wroteAt <= RECENT_WRITE_MS
-    const allowStale = !mayLag && !answers.isWaiting && !reporter.mayHaveMarks
+    const allowStale = !mayLag && !answers.isWaiting && !reporter.needsFullSync
     // If the reads fail, the requests that wait now have had their attempt.
     answers.runPlanned()
     this.#run = new SyncRun(this.#deps, {
@@ -158,9 +158,11 @@ export class Sync {
     if (full && failure === null) this.#startedAt = null
     run.end()
     if (failure === null) answers.serversResponded(now, true)
-    // A run that began before the report has not looked for marks.
-    if (failure === null && !full && reporter.mayHaveMarks) this.#soonFull = now
-    else if (failure === null) reporter.runSucceeded()
+    // Only a full run removes unsynced checks: one that began before the report, or that ends it, is followed by one.
+    const hadReport = reporter.cannotSync
+    if (failure === null && (full || !reporter.needsFullSync)) reporter.runSucceeded()
+    const endsReport = hadReport && !reporter.cannotSync
+    if (failure === null && !full && (reporter.needsFullSync || endsReport)) this.#soonFull = now
     answers.runEnded(failure === null ? postponed : undefined)
     this.#phase = full && failure !== null ? 'retrying' : 'waiting'
     const error = failure ?? refusal

@@ -1,33 +1,45 @@
-/** Which statements about its instances (model/cluster/unsynced-report.ts) this agent holds, and which it must deny. */
+/**
+ * Compares this node's instances with what the catalog may show of them, and words the result as the statements of an
+ * unsynced report (model/cluster/unsynced-report.ts). It denies only what a successful sync would take from the catalog.
+ */
 import { fold } from '../../base/text/text.ts'
 import type { NodeService, RegisterRequest } from '../../model/catalog/catalog.ts'
-import { checkType } from '../../model/catalog/check-settings.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
+import { isCommonRole } from '../../model/catalog/roles.ts'
 import { type Statements, statements } from '../../model/cluster/unsynced-report.ts'
 import { CRITICAL, severity } from './listed.ts'
+import { adoptsTags, declaredRoles, isRole, unprobedTags } from './roles.ts'
 import type { LocalState } from './state.ts'
+import { countsForNode, type Verdict, Verdicts, worse } from './verdicts.ts'
 
-/** `unchecked` is critical only for lack of a first result. */
-const VERDICTS = ['fine', 'unchecked', 'critical'] as const
-type Verdict = (typeof VERDICTS)[number]
-const worse = (a: Verdict, b: Verdict) => (VERDICTS.indexOf(a) < VERDICTS.indexOf(b) ? b : a)
-/** A longer chain of aliases counts as fine, which also ends a cycle. */
-const ALIAS_DEPTH_MAX = 8
+/** In the order in which they get room in a report: a second primary does more harm than a deregistered instance. */
+const PROBLEMS = ['lost-role', 'deregistered', 'maintenance', 'critical', 'unchecked'] as const
+type Problem = (typeof PROBLEMS)[number]
+interface Finding {
+  problem: Problem
+  denied: string[]
+}
 
 export interface Assessment extends Statements {
-  /** The IDs of the instances with bad news; "" for the node. */
-  bad: Set<string>
+  /** The IDs of the instances that must leave discovery; "" for all of the node. */
+  failing: Set<string>
+  /** Those of which the agent cannot tell: they await a first result, or it does not know their rows. */
+  doubtful: Set<string>
 }
 
 export class UnsyncedAssessor {
   readonly #state: LocalState
   /** By folded ID: the instances written since the last run that ended well, with the tags. A reply may be lost. */
   readonly #offered = new Map<string, Set<string>>()
-  /** Until a run has ended well, the catalog may have any row from before the start. */
-  #isCatalogKnown = false
+  #hasSynced = false
 
   constructor(state: LocalState) {
     this.#state = state
+  }
+
+  /** Whether a run has ended well since the start. */
+  get hasSynced(): boolean {
+    return this.#hasSynced
   }
 
   offered({ Service, Check, Checks }: Partial<RegisterRequest>): void {
@@ -40,100 +52,118 @@ export class UnsyncedAssessor {
 
   confirmed(): void {
     this.#offered.clear()
-    this.#isCatalogKnown = true
+    this.#hasSynced = true
   }
 
   assess(): Assessment {
     const state = this.#state
-    const held = this.#isCatalogKnown ? [statements.knowsCatalog] : []
-    const groups: Record<'withdrawn' | 'critical' | 'unchecked', string[][]> = {
-      withdrawn: [],
-      critical: [],
-      unchecked: [],
-    }
-    const bad = new Set<string>()
-    const verdicts = new Map<string, Verdict>()
+    const verdicts = new Verdicts(state)
+    const held = [
+      ...(this.#hasSynced ? [statements.knowsCatalog] : []),
+      ...(state.removesUnknownRows ? [] : [statements.keepsUnknownRows]),
+    ]
+    const findings: Finding[] = []
+    const deniedIfListed: string[] = []
+    const [failing, doubtful] = [new Set<string>(), new Set<string>()]
     for (const id of ['', ...state.services.keys()]) {
       const service = state.service(id)
       // Another spelling of the ID has taken its row.
       if (service === undefined && state.serviceIdLike(id) !== undefined) continue
-      const verdict = this.#verdictOf(id, verdicts, 0)
-      if (id === '' || service !== undefined)
-        for (const statement of this.#held(id, service, verdict)) held.push(statement)
+      const verdict = worse(verdicts.ofInstance(id), unprobedTags(state, id).length > 0 ? 'unchecked' : 'fine')
+      if (id === '' || service !== undefined) for (const each of this.#held(id, service, verdict)) held.push(each)
+      if (service !== undefined) for (const each of this.#absentRoles(service)) deniedIfListed.push(each)
       if (id !== '' && !this.#mayBeListed(id)) continue
-      const withdrawal = this.#withdrawal(id, service)
-      if (withdrawal.length > 0) groups.withdrawn.push(withdrawal)
-      else if (verdict === 'critical' && this.#mayPass(id)) groups.critical.push([statements.notCritical(id)])
-      else {
-        if (verdict === 'unchecked') groups.unchecked.push([statements.checked(id)])
-        continue
-      }
-      bad.add(id)
+      const finding = this.#findingOf(id, service, verdict)
+      if (finding !== undefined) findings.push(finding)
+      if (finding !== undefined && finding.problem !== 'unchecked') failing.add(id)
+      else if (finding !== undefined || (service !== undefined && state.listed.isUnknown(id))) doubtful.add(id)
     }
-    // Lost tags have several statements, and go first: a second primary does more harm than a deregistered instance.
-    groups.withdrawn.sort((a, b) => Number(b.length > 1) - Number(a.length > 1))
-    return { held, denied: [...groups.withdrawn, ...groups.critical, ...groups.unchecked], bad }
+    const denied = PROBLEMS.flatMap((problem) => findings.filter((each) => each.problem === problem))
+    const unlisted = [...state.checksOf('')].filter((id) => !countsForNode(state, id))
+    const critical = unlisted.filter((id) => verdicts.ofCheck(id) === 'critical')
+    if (!state.listed.hasAllNodeChecks && unlisted.some((id) => verdicts.ofCheck(id) !== 'fine')) doubtful.add('')
+    return {
+      held,
+      denied: denied.map((each) => each.denied),
+      deniedIfListed: [
+        ...critical.map(statements.nodeCheckPasses),
+        ...unlisted.filter((id) => verdicts.ofCheck(id) === 'unchecked').map(statements.nodeCheckHasResult),
+        ...deniedIfListed,
+      ],
+      failing,
+      doubtful,
+    }
   }
 
   *#held(id: string, service: NodeService | undefined, verdict: Verdict): Iterable<string> {
+    const state = this.#state
     if (!this.#isInMaintenance(id)) yield statements.inService(id)
     if (verdict !== 'critical') yield statements.notCritical(id)
     if (verdict !== 'unchecked') yield statements.checked(id)
     if (service === undefined) return
     yield statements.registered(id, service.Service)
-    if (this.#adoptsTags(service)) yield statements.tagsOverridden(id)
-    for (const tag of service.Tags ?? []) yield statements.tagged(id, tag)
+    if (adoptsTags(state, service)) yield statements.tagsOverridden(id)
+    // A leader of 0.6.0 takes every tag for a role, so the ordinary ones that are lost count as held.
+    const ordinary = this.#shownTags(id).filter((tag) => !isRole(state, service, tag))
+    for (const tag of new Set([...this.#ownTags(service), ...ordinary.map(fold)])) yield statements.tagged(id, tag)
   }
 
-  /** The statements to deny if the instance must not be returned even by failing open. */
-  #withdrawal(id: string, service: NodeService | undefined): string[] {
+  /** The first that applies. */
+  #findingOf(id: string, service: NodeService | undefined, verdict: Verdict): Finding | undefined {
     const { listed, services } = this.#state
     const name = listed.serviceName(id) ?? services.get(id)?.service?.Service
     if (name !== undefined && (service === undefined || fold(name) !== fold(service.Service)))
-      return [statements.registered(id, name)]
-    if (this.#isInMaintenance(id) && listed.check(maintenanceId(id)) === undefined) return [statements.inService(id)]
-    if (service === undefined || this.#adoptsTags(service)) return []
-    const own = new Set(service.Tags?.map(fold))
-    const shown = [...listed.tagsOf(id), ...(this.#offered.get(fold(id)) ?? [])]
-    const lost = new Set(shown.filter((tag) => !own.has(fold(tag))).map((tag) => statements.tagged(id, tag)))
-    return lost.size === 0 ? [] : [...lost, statements.tagsOverridden(id)]
+      return { problem: 'deregistered', denied: [statements.registered(id, name)] }
+    if (this.#isInMaintenance(id) && listed.check(maintenanceId(id)) === undefined)
+      return { problem: 'maintenance', denied: [statements.inService(id)] }
+    const lost = service === undefined ? [] : this.#lostRoles(service)
+    if (lost.length > 0) return { problem: 'lost-role', denied: [...lost, statements.tagsOverridden(id)] }
+    if (verdict === 'critical' && this.#mayPass(id)) return { problem: verdict, denied: [statements.notCritical(id)] }
+    return verdict === 'unchecked' ? { problem: verdict, denied: [statements.checked(id)] } : undefined
   }
 
-  #adoptsTags({ ID, EnableTagOverride }: NodeService): boolean {
-    return EnableTagOverride && !this.#state.retagged.has(ID)
+  /** The statements of the roles that the catalog is known to show, or may have been sent, and the instance lacks. */
+  #lostRoles(service: NodeService): string[] {
+    const roles = this.#shownTags(service.ID).filter((tag) => isRole(this.#state, service, tag))
+    return this.#statementsOfAbsent(service, roles)
+  }
+
+  /** After a restart or a restore, the catalog may show a role without the agent's knowledge. */
+  #absentRoles(service: NodeService): string[] {
+    // The leader looks the common names up in the filter.
+    const uncommon = declaredRoles(this.#state, service).filter((tag) => !isCommonRole(tag))
+    return this.#statementsOfAbsent(service, uncommon)
+  }
+
+  #statementsOfAbsent(service: NodeService, roles: readonly string[]): string[] {
+    if (roles.length === 0 || adoptsTags(this.#state, service)) return []
+    const own = new Set(this.#ownTags(service))
+    return [...new Set(roles.map(fold))].filter((tag) => !own.has(tag)).map((tag) => statements.tagged(service.ID, tag))
+  }
+
+  /** Folded. */
+  #ownTags({ ID, Tags }: NodeService): string[] {
+    return [...(Tags ?? []), ...unprobedTags(this.#state, ID)].map(fold)
+  }
+
+  #shownTags(id: string): string[] {
+    return [...this.#state.listed.tagsOf(id), ...(this.#offered.get(fold(id)) ?? [])]
   }
 
   #isInMaintenance(id: string): boolean {
     return this.#state.check(maintenanceId(id)) !== undefined
   }
 
+  /** A row that someone else has registered on this node counts only if a sync would remove it. */
   #mayBeListed(id: string): boolean {
-    return !this.#isCatalogKnown || this.#offered.has(fold(id)) || this.#state.listed.serviceName(id) !== undefined
+    const { listed, services, withdrawn, removesUnknownRows } = this.#state
+    if (services.get(id)?.service === null) return removesUnknownRows
+    if (this.#offered.has(fold(id)) || listed.serviceName(id) !== undefined) return true
+    return listed.isUnknown(id) && !withdrawn.has(id)
   }
 
   #mayPass(id: string): boolean {
     return this.#offered.has(fold(id)) || !this.#state.listed.checksOf(id).some((row) => severity(row) === CRITICAL)
-  }
-
-  /** Of the instance's own checks. Aliases are followed, since their status does not say why they fail. */
-  #verdictOf(id: string, known: Map<string, Verdict>, depth: number): Verdict {
-    const state = this.#state
-    if (known.has(id) || depth > ALIAS_DEPTH_MAX) return known.get(id) ?? 'fine'
-    known.set(id, 'fine')
-    let verdict: Verdict = 'fine'
-    for (const checkId of state.checksOf(id)) {
-      const entry = state.check(checkId)
-      if (entry === undefined || severity(entry.check) !== CRITICAL) continue
-      const { AliasNode, AliasService } = entry.run
-      if (checkType(entry.run) !== 'alias')
-        verdict = worse(verdict, state.restoredChecks.has(checkId) ? 'unchecked' : 'critical')
-      // An alias of another node fails for lack of servers, which is no news about this instance.
-      else if (AliasNode !== '') continue
-      else if (AliasService !== '' && state.service(AliasService) === undefined) verdict = 'critical'
-      else verdict = worse(verdict, this.#verdictOf(AliasService, known, depth + 1))
-    }
-    known.set(id, verdict)
-    return verdict
   }
 }
 

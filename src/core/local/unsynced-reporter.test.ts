@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
+import { NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
 import { unsyncedCheckId } from '../../model/catalog/unsynced-check.ts'
-import { decodeUnsyncedReport, statements } from '../../model/cluster/unsynced-report.ts'
+import { decodeUnsyncedReport, STARTING, statements } from '../../model/cluster/unsynced-report.ts'
 import { checkRegistration, checkRow, Harness, service, ttl, web } from './local.testing.ts'
 import type { LocalSettings } from './messages.ts'
 import { LocalState } from './state.ts'
@@ -59,31 +60,91 @@ test('a sidecar fails with its service, and a critical node check is one stateme
   assert.ok(decodeUnsyncedReport(wait(agent, 2000)[0])!.refutes(statements.inService('')))
 })
 
-test('an election without bad news causes no broadcast', () => {
+test('an election without a failing instance causes no broadcast', () => {
   const agent = update(synced(), 'warning')
   assert.deepEqual([...wait(agent, 14_000), ...wait(agent.settle(), 30_000)], [])
 })
 
-test('the next sync removes a mark after its writes, for a leader that does not', () => {
+test('the next sync removes an unsynced check after its writes, for a leader that does not', () => {
   const agent = update(synced(), 'critical')
   wait(agent, 4000)
-  const mark = unsyncedCheckId('failing', 'web')
-  agent.catalog.checks.set(mark, checkRow(mark, { ServiceID: 'web', Status: 'critical' }))
+  const id = unsyncedCheckId('failing', 'web')
+  agent.catalog.checks.set(id, checkRow(id, { ServiceID: 'web', Status: 'critical' }))
   const lines = agent.settle().read()
   assert.deepEqual(
     lines.filter((line) => /^(call Catalog.Dereg|announce)/.test(line)),
-    [`call Catalog.Deregister check ${mark}`, 'announce undefined'],
+    [`call Catalog.Deregister check ${id}`, 'announce undefined'],
   )
   assert.equal(agent.catalog.checks.get('web')!.Status, 'critical')
 })
 
+/** Responds like servers on which only the token `web` has a permission, and whose leader ignores reports. */
+function settleForTokenless(agent: Harness): string[] {
+  for (let call = agent.calls.shift(); call !== undefined; call = agent.calls.shift()) {
+    const { id, method, args } = call
+    const meta = { Index: 1, LastContact: 0, KnownLeader: true }
+    const isUnknown = 'CheckID' in args && !agent.catalog.checks.has(args.CheckID!)
+    if (method === 'Health.NodeChecks') agent.step({ kind: 'reply', id, reply: { ...meta, HealthChecks: [] } })
+    else if (method === 'Catalog.NodeServiceList')
+      agent.step({ kind: 'reply', id, reply: { ...meta, NodeServices: { Node: null, Services: [] } } })
+    else if (isUnknown) agent.step({ kind: 'failed', id, code: 'bad-request', errorKind: 'unknown-check', message: '' })
+    else if (args.Token === 'web') agent.respond(call)
+    else agent.step({ kind: 'failed', id, code: 'permission-denied', message: 'Permission denied' })
+  }
+  return [...agent.catalog.checks.keys()]
+}
+
+for (const cause of ['its own failure', "its node's maintenance", 'a restart']) {
+  test(`an agent without a token uses that of the instance to remove an unsynced check after ${cause}`, () => {
+    const settings = {
+      unsyncedTag,
+      aclsEnabled: true,
+      tokens: { agent: () => '', user: () => '', configured: () => '' },
+    }
+    let agent = new Harness(settings)
+    agent.request({ kind: 'register-service', registration: web({ token: 'web', checks: [passing('web')] }) })
+    assert.deepEqual(settleForTokenless(agent.step({ kind: 'start' })), ['serfHealth', 'web'])
+    const maintain = (enable: boolean) =>
+      agent.request({ kind: 'maintain', service: '', enable, reason: '', token: 'web' })
+    const isMaintenance = cause === "its node's maintenance"
+    assert.equal(wait(isMaintenance ? maintain(true) : update(agent, 'critical'), 4000).length, 1)
+    const id = unsyncedCheckId(isMaintenance ? 'excluded' : 'failing', 'web')
+    agent.catalog.checks.set(id, checkRow(id, { ServiceID: 'web', Status: 'critical' }))
+    if (isMaintenance) maintain(false)
+    else update(agent, 'passing')
+    if (cause === 'a restart') {
+      agent.nextSettings = { ...settings, unsyncedTag: { ...unsyncedTag, initial: STARTING } }
+      agent = agent.restart().step({ kind: 'start' })
+    }
+    assert.deepEqual(settleForTokenless(agent), ['serfHealth', 'web'])
+  })
+}
+
+test('a lost version tag is not refuted, so that a leader of 0.6.0 leaves the instance too', () => {
+  const agent = synced()
+  agent.request({ kind: 'register-service', registration: web({ service: service('web', { Tags: ['green'] }) }) })
+  assert.equal(decodeUnsyncedReport(wait(agent, 20_000)[0])!.refutes(statements.tagged('web', 'blue')), false)
+})
+
+test('a conditional tag of any name is a role, which is not lost before its first result', () => {
+  const conditionalTags = [{ tag: 'writer', run: { ...NO_CHECK_SETTINGS, TCP: '127.0.0.1:80', Interval: 1e9 } }]
+  const agent = synced().request({ kind: 'register-service', registration: web({ conditionalTags }) })
+  agent.probe('web\0writer', 'passing')
+  agent.settle().nextSettings = { unsyncedTag: { ...unsyncedTag, initial: STARTING } }
+  const restarted = agent.restart().step({ kind: 'start' })
+  const isLost = (text: string | undefined) => decodeUnsyncedReport(text)!.lists(statements.tagged('web', 'writer'))
+  assert.equal(isLost(wait(restarted, 6000)[0]), false)
+  restarted.probe('web\0writer', 'critical')
+  assert.equal(isLost(wait(restarted, 2000)[0]), true)
+})
+
 /** @returns the number of broadcasts of 10,000 agents that lose their servers at once, and see others after 1 s */
-function broadcasts(hasBadNews: boolean, forMs: number): number {
+function broadcasts(hasFailure: boolean, forMs: number): number {
   const sentAt: number[] = []
   let unsynced = 0
   let now = 0
   const state = new LocalState()
-  if (hasBadNews) state.setService('web', { service: service('web'), token: '', deleted: true })
+  if (hasFailure) state.setService('web', { service: service('web'), token: '', deleted: true })
   const settings = { unsyncedTag: { ...unsyncedTag, members: () => ({ alive: 10_000, unsynced }) } } as LocalSettings
   const emit = () => void sentAt.push(now)
   const deps = { settings, state, answers: { outageAt: () => 0 }, emit, log() {}, persist() {}, forget() {} }
@@ -97,7 +158,7 @@ function broadcasts(hasBadNews: boolean, forMs: number): number {
 }
 
 test('10,000 agents that all lose their servers do not flood gossip', () => {
-  const [idle, withNews] = [broadcasts(false, 60_000), broadcasts(true, 60_000)]
+  const [idle, urgent] = [broadcasts(false, 60_000), broadcasts(true, 60_000)]
   assert.ok(idle >= 16 && idle < 64, `${idle} broadcasts`)
-  assert.ok(withNews >= 64 && withNews < 1200, `${withNews} broadcasts`)
+  assert.ok(urgent >= 64 && urgent < 1200, `${urgent} broadcasts`)
 })

@@ -1,28 +1,27 @@
 /**
- * Decides what this agent says in its gossip tag (model/cluster/unsynced-report.ts) when anti-entropy cannot tell the
- * catalog, and when it says so. It judges only by the runs of anti-entropy.
+ * Decides when this agent gossips an unsynced report, whose content comes from unsynced-assessor.ts. It judges only by
+ * the runs of anti-entropy.
  *
  * | state | since | the tag |
  * |---|---|---|
  * | `starting` | the start | stays as it was at the start |
- * | `synced` | a run ended, and left no bad news unwritten | is absent |
+ * | `synced` | a run ended, and left nothing unwritten that takes an instance out | is absent |
  * | `silent` | the servers stopped responding to a run | is a report |
- * | `rejected` | a run ended, but the servers did not accept some bad news | is a report |
+ * | `rejected` | a run ended, but the servers did not accept such a write | is a report |
  */
 import type { Random } from '../../base/random.ts'
-import { fold } from '../../base/text/text.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { UNSYNCED_KINDS, unsyncedCheckId } from '../../model/catalog/unsynced-check.ts'
 import { encodeUnsyncedReport } from '../../model/cluster/unsynced-report.ts'
 import type { Answers } from './answers.ts'
 import { earliest } from './checks.ts'
-import type { LocalContext, UnsyncedChannel } from './messages.ts'
-import type { LocalState } from './state.ts'
+import type { LocalContext, UnsyncedChannel, UnsyncedRemoval } from './messages.ts'
+import type { Ids, LocalState } from './state.ts'
+import { registrationToken } from './tokens.ts'
 import { UnsyncedAssessor } from './unsynced-assessor.ts'
 
 /** The instances are assessed at most this often. */
 const REVIEW_MS: Millis = 1_000
-/** A report without bad news waits for this long, which outlasts an election. */
+/** A report without a failing instance waits for this long, which outlasts an election. */
 const IDLE_MS: Millis = 12_000
 /** It only informs operators, and so many members that cannot sync make the point. */
 const IDLE_MEMBERS_MAX = 16
@@ -31,7 +30,7 @@ const CROWD_MEMBERS = 64
 /** Two broadcasts a second. Gossip among 10,000 members carries about three. */
 const BROADCAST_MS: Millis = 500
 /** The random delays of all agents let ten times as many report in each such period as in the one before. */
-const DECADE_MS = { news: 1_000, idle: 5_000 }
+const DECADE_MS = { urgent: 1_000, idle: 5_000 }
 
 interface Pending {
   text: string
@@ -54,53 +53,61 @@ export class UnsyncedReporter {
   /** The local state at the last review. */
   #reviewed = ''
   #reviewAt: Instant = 0
-  /** The folded IDs of the instances with bad news. */
-  #bad = new Set<string>()
-  /** Those that have had bad news since the marks were last removed. */
-  readonly #reported = new Set<string>()
+  /** As of the last review. */
+  #failing = new Set<string>()
+  /** The IDs of the instances that may have got an unsynced check since the agent last removed theirs. */
+  #suspects: Set<string> | 'all'
 
   constructor(deps: Deps, random: Random) {
     this.#deps = deps
     this.#random = random
     this.assessor = new UnsyncedAssessor(deps.state)
     this.#announced = deps.settings.unsyncedTag?.initial
+    this.#suspects = this.#announced === undefined ? new Set() : 'all'
   }
 
   get cannotSync(): boolean {
     return this.#phase === 'silent' || this.#phase === 'rejected'
   }
 
-  /** Whether the leader may have marked an instance, so that the next run must read its rows. */
-  get mayHaveMarks(): boolean {
+  /** Whether the next run must be full, to remove the unsynced checks that the leader may have added. */
+  get needsFullSync(): boolean {
     return this.#phase !== 'rejected' && this.#announced !== undefined
   }
 
   /**
-   * The marks that a full run removes after its writes. The leader does so too, unless it is of an earlier version.
-   * @param found the IDs of the marks that the run has read, with those of their instances
-   * @param isComplete whether the agent's token may read all checks
+   * The instances whose unsynced checks a full run removes after its writes. The leader does so too, unless it is
+   * Consul or an earlier version.
+   * @param found those for which the run has read such a check
+   * @param isHidden whether ACLs may have hidden an instance and its checks from the run
+   * @param unwritten what the servers have not accepted
    */
-  obsoleteMarks(found: ReadonlyMap<string, string>, isComplete: boolean): string[] {
-    const candidates = new Map(found)
-    if (!isComplete)
-      for (const id of this.#reported) for (const kind of UNSYNCED_KINDS) candidates.set(unsyncedCheckId(kind, id), id)
-    const bad = candidates.size === 0 ? new Set() : new Set(Array.from(this.assessor.assess().bad, fold))
-    for (const id of this.#reported) if (!bad.has(id)) this.#reported.delete(id)
-    return bad.has('') ? [] : [...candidates].flatMap(([mark, id]) => (bad.has(fold(id)) ? [] : mark))
+  instancesToClear(found: Iterable<string>, isHidden: (id: string) => boolean, unwritten: Ids): string[] {
+    const { state } = this.#deps
+    const suspects = [...(this.#suspects === 'all' ? state.services.keys() : this.#suspects)]
+    this.#suspects = new Set(suspects.filter((id) => state.service(id) !== undefined && isHidden(id)))
+    const candidates = [...new Set([...found, ...this.#suspects])]
+    if (candidates.length === 0) return []
+    const { failing, doubtful } = this.assessor.assess()
+    const mustStayOut = (id: string) => failing.has(id) || (doubtful.has(id) && this.#isAmong(unwritten, id))
+    return failing.has('') ? [] : candidates.filter((id) => !mustStayOut(id))
+  }
+
+  /** Call when the instance is known to have no unsynced check. */
+  cleared(id: string): void {
+    if (this.#suspects !== 'all') this.#suspects.delete(id)
   }
 
   /** Call when a run has written all that the servers accept. */
   runSucceeded(): void {
     const { state, log } = this.#deps
-    const { services, checks } = state.rejected
     this.assessor.confirmed()
-    const isRejected = (id: string) => services.has(id) || [...state.checksOf(id)].some((each) => checks.has(each))
-    if (services.size + checks.size > 0 && [...this.assessor.assess().bad].some(isRejected)) {
+    if (this.#needsReportOfRejected()) {
       this.#enter('rejected')
       return
     }
-    // What has changed during the run is still news, until the next run has written it.
-    if (this.cannotSync && state.touched && this.assessor.assess().bad.size > 0) return
+    // What has changed during the run stays in the report, until the next run has written it.
+    if (this.cannotSync && state.touched && this.assessor.assess().failing.size > 0) return
     if (this.#announced !== undefined && this.cannotSync) log('info', 'Agent can sync again', {}, 'anti_entropy')
     this.#phase = 'synced'
     this.#pending = undefined
@@ -136,6 +143,19 @@ export class UnsyncedReporter {
     return earliest(hasWork ? this.#reviewAt : null, this.#phase === 'silent' ? null : answers.outageAt())
   }
 
+  /** Doubt begins no report. But the end of one would remove the checks that keep a dead instance out. */
+  #needsReportOfRejected(): boolean {
+    const { rejected } = this.#deps.state
+    if (rejected.services.size + rejected.checks.size === 0) return false
+    const { failing, doubtful } = this.assessor.assess()
+    return [...failing, ...(this.#announced === undefined ? [] : doubtful)].some((id) => this.#isAmong(rejected, id))
+  }
+
+  /** Whether these entries include the instance or one of its checks. */
+  #isAmong({ services, checks }: Ids, id: string): boolean {
+    return services.has(id) || [...this.#deps.state.checksOf(id)].some((each) => checks.has(each))
+  }
+
   #enter(phase: 'silent' | 'rejected'): void {
     this.#phase = phase
     this.#reviewed = ''
@@ -150,8 +170,8 @@ export class UnsyncedReporter {
   #review(now: Instant, channel: UnsyncedChannel): void {
     const assessment = this.assessor.assess()
     const text = encodeUnsyncedReport(assessment, channel.room())
-    const kind = assessment.bad.size > 0 || this.#announced !== undefined ? 'news' : 'idle'
-    this.#bad = assessment.bad
+    const kind = assessment.failing.size > 0 || this.#announced !== undefined ? 'urgent' : 'idle'
+    this.#failing = assessment.failing
     if (text === this.#announced) this.#pending = undefined
     else if (this.#pending?.kind === kind) this.#pending.text = text
     else this.#pending = { text, kind, since: now, draw: this.#random.float() }
@@ -167,10 +187,10 @@ export class UnsyncedReporter {
   }
 
   #report(now: Instant, text: string): void {
-    const instances = [...this.#bad].slice(0, 10).join(' ')
+    const instances = [...this.#failing].slice(0, 10).join(' ')
     const message = 'Agent cannot sync with the catalog, and reports its failing instances by gossip'
     this.#deps.log('warn', message, { instances }, 'anti_entropy')
-    for (const id of this.#bad) if (id !== '') this.#reported.add(fold(id))
+    this.#suspects = 'all'
     this.#announcedAt = now
     this.#pending = undefined
     this.#announce(text)
@@ -178,6 +198,16 @@ export class UnsyncedReporter {
 
   #announce(text: string | undefined): void {
     this.#announced = text
-    this.#deps.emit({ kind: 'announce', text })
+    this.#deps.emit({ kind: 'announce', text, removals: text === undefined ? [] : this.#removals() })
+  }
+
+  #removals(): UnsyncedRemoval[] {
+    const { state, settings } = this.#deps
+    return [...this.#failing].flatMap((id) => {
+      const entry = state.services.get(id)
+      if (!entry?.deleted || entry.service === null) return []
+      const name = state.listed.serviceName(id) ?? entry.service.Service
+      return { id, name, token: registrationToken(entry, settings.tokens) }
+    })
   }
 }

@@ -45,7 +45,7 @@ export interface HealthRule {
 }
 
 /** Sorts exact names first, and then prefixes from the longest. */
-export function byPrecedence({ Service: a }: SelectionPolicy, { Service: b }: SelectionPolicy): number {
+export function byPrecedence({ Service: a }: ForServices, { Service: b }: ForServices): number {
   return Number(a.endsWith('*')) - Number(b.endsWith('*')) || b.length - a.length
 }
 
@@ -53,9 +53,15 @@ export function policyFor(
   selection: Pick<InstanceSelection, 'Policies'> | undefined,
   service: string,
 ): SelectionPolicy | undefined {
-  if (!selection?.Policies) return undefined
+  return selection?.Policies ? entryFor(selection.Policies, service) : undefined
+}
+
+type ForServices = Pick<SelectionPolicy, 'Service'>
+
+/** @param entries in order of precedence */
+export function entryFor<Entry extends ForServices>(entries: readonly Entry[], service: string): Entry | undefined {
   const name = fold(service)
-  return selection.Policies.find(({ Service: pattern }) =>
+  return entries.find(({ Service: pattern }) =>
     pattern.endsWith('*') ? name.startsWith(pattern.slice(0, -1)) : name === pattern,
   )
 }

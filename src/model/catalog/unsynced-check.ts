@@ -1,9 +1,9 @@
-/** The marks: critical checks that the leader gives to instances whose agent has reported bad news by gossip. */
+/** Unsynced checks: the critical checks that the leader gives to instances on their agent's unsynced report. */
 import { fold } from '../../base/text/text.ts'
 
 /**
  * - `failing`: the instance is critical, which `fail_open` may override;
- * - `withdrawn`: it is deregistered, in maintenance or has lost a tag. The prefix of maintenance keeps every version
+ * - `excluded`: it is deregistered, in maintenance or has lost a role. The prefix of maintenance keeps every version
  *   from failing open to it.
  */
 export const UNSYNCED_PREFIXES = {
@@ -13,7 +13,7 @@ export const UNSYNCED_PREFIXES = {
 export type UnsyncedKind = keyof typeof UNSYNCED_PREFIXES
 export const UNSYNCED_KINDS = ['failing', 'excluded'] as const
 
-/** How the output of a mark for a lost tag begins. */
+/** How the output of the check for a lost role begins. Agents of other versions look for it. */
 export const LOST_TAG = 'The instance has lost a tag'
 
 export function unsyncedCheckId(kind: UnsyncedKind, serviceId: string): string {

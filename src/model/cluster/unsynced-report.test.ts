@@ -23,7 +23,7 @@ test('the text of a report does not change between releases', () => {
   assert.equal(encodeUnsyncedReport(report, 100), '1:0:SGS1y:9:iBB5')
 })
 
-test('a statement that holds is never refuted, and bad news beyond the room is counted', () => {
+test('a statement that holds is never refuted, and instances beyond the room are counted', () => {
   for (const count of [0, 1, 50, 400, 5000]) {
     for (const bad of [0, 3, 100]) {
       const [held, denied] = [some('good', count), some('bad', bad)]

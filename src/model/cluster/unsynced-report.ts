@@ -1,10 +1,11 @@
 /**
- * The gossip tag in which an agent that cannot sync contradicts the catalog (docs/internals/anti-entropy.md).
+ * The unsynced report: the gossip tag in which an agent that cannot sync contradicts the catalog
+ * (docs/internals/anti-entropy.md).
  *
- * The rows of an instance amount to a few statements, such as "it has the tag primary". A report refutes a statement in two
- * ways: by listing its hash, or by leaving it out of a Bloom filter of all statements that hold. The list is exact however
- * many instances the agent has. The filter covers what the agent does not know about the catalog, as after a restart
- * or a restore. A false positive of the filter can only hide bad news.
+ * The rows of an instance amount to a few statements, such as "it has the tag primary". A report refutes one in two
+ * ways: by listing its hash, or by leaving it out of a Bloom filter of all statements that hold. The list is exact
+ * however many instances the agent has. The filter covers what the agent does not know about the catalog, as after a
+ * restart or a restore. A false positive of the filter can only hide a failure.
  */
 import { fold } from '../../base/text/text.ts'
 
@@ -24,18 +25,28 @@ export const statements = {
   tagsOverridden: (id: string) => `o${fold(id)}`,
   /** The agent has read the catalog since its start. Before that, it cannot tell whose tags are newer. */
   knowsCatalog: 'n',
+  /** A sync may leave the rows that the agent does not have, since its token may not find or remove them. */
+  keepsUnknownRows: 'u',
+  /** Of a node's check that the agent does not know the catalog to have. These two are never in the filter. */
+  nodeCheckPasses: (checkId: string) => `p${fold(checkId)}`,
+  nodeCheckHasResult: (checkId: string) => `h${fold(checkId)}`,
 }
 
 export interface Statements {
   held: readonly string[]
   /** By instance, the most important first. The statements of one instance are listed together or not at all. */
   denied: readonly (readonly string[])[]
+  /** About rows and tags that the catalog probably lacks. They share the remaining room with the filter. */
+  deniedIfListed?: readonly string[]
 }
 
 export interface UnsyncedReport {
   /** The number of instances for which the list had no room. */
   omitted: number
+  /** By the list or by the filter. */
   refutes(statement: string): boolean
+  /** By the list alone. */
+  lists(statement: string): boolean
 }
 
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
@@ -51,8 +62,8 @@ const FORMAT = /^1:(\d{1,5}):((?:[\w-]{5}){0,102}):(\d):([\w-]{0,512})$/
 const FRAME_LENGTH = '1:99999::9:'.length
 
 /** @param room the length that the text may have, though it always has the few characters of its frame */
-export function encodeUnsyncedReport({ held, denied }: Statements, room: number): string {
-  const taken = new Set(denied.length === 0 ? [] : held.map(shortHash))
+export function encodeUnsyncedReport({ held, denied, deniedIfListed = [] }: Statements, room: number): string {
+  const taken = new Set(denied.length + deniedIfListed.length === 0 ? [] : held.map(shortHash))
   let list = ''
   let omitted = 0
   for (const group of denied) {
@@ -62,6 +73,8 @@ export function encodeUnsyncedReport({ held, denied }: Statements, room: number)
     if (fits && !hashes.some((hash) => taken.has(hash))) list += hashes.join('')
     else omitted += 1
   }
+  const hashesMax = Math.max(0, Math.floor((room - FRAME_LENGTH - list.length) / 2 / HASH_DIGITS))
+  for (const hash of deniedIfListed.slice(0, hashesMax).map(shortHash)) if (!taken.has(hash)) list += hash
   return `1:${Math.min(omitted, OMITTED_MAX)}:${list}:${encodeFilter(held, room - FRAME_LENGTH - list.length)}`
 }
 
@@ -74,6 +87,7 @@ export function decodeUnsyncedReport(text: string | undefined): UnsyncedReport |
   const isSet = (bit: number) => (DIGITS.indexOf(filter[Math.floor(bit / DIGIT_BITS)]!) >> (bit % DIGIT_BITS)) & 1
   return {
     omitted: Number(omitted),
+    lists: (statement) => listed.has(shortHash(statement)),
     refutes: (statement) =>
       listed.has(shortHash(statement)) ||
       (filter !== '' && !bitsOf(statement, Number(probes), filter.length).every(isSet)),

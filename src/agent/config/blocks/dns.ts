@@ -11,7 +11,7 @@ import type { Reader } from '../input/reader.ts'
 import { type Settings, settingAt } from '../input/settings.ts'
 import type { AddressReader } from '../network/addresses.ts'
 import type { DnsConfig } from '../runtime.ts'
-import { buildSelectionPolicies } from './selection.ts'
+import { buildSelectionPolicies, buildStrictTags } from './selection.ts'
 
 export function buildDns(settings: Settings, read: Reader, reader: AddressReader, problems: string[]): DnsConfig {
   const seconds = (nanos: Nanos) => Math.min(Math.floor(nanos / NANOS_PER_SECOND), TTL_SECONDS_MAX)
@@ -27,6 +27,7 @@ export function buildDns(settings: Settings, read: Reader, reader: AddressReader
       ]),
     ),
     selectionPolicies: buildSelectionPolicies(settings, problems),
+    strictTags: buildStrictTags(settings),
     onlyPassing: read.isEnabled('dns_config.only_passing'),
     aRecordLimit: read.integer('dns_config.a_record_limit'),
     udpAnswerLimit: read.integer('dns_config.udp_answer_limit'),

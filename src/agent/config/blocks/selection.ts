@@ -1,6 +1,7 @@
 /** Builds and validates `proconsul.instance_selection`. */
 import { quoteGo } from '../../../base/go/quote.ts'
 import { fold } from '../../../base/text/text.ts'
+import type { StrictTags } from '../../../model/catalog/roles.ts'
 import { byPrecedence, POLICIES_MAX, type SelectionPolicy } from '../../../model/catalog/selection.ts'
 import { type Settings, settingAt } from '../input/settings.ts'
 
@@ -36,6 +37,13 @@ export function buildSelectionPolicies(settings: Settings, problems: string[]): 
     })
   }
   return [...policies.values()].sort(byPrecedence)
+}
+
+/** @returns those of each entry, in order of precedence */
+export function buildStrictTags(settings: Settings): StrictTags[] {
+  return entriesOf(settings)
+    .map(([name, { strict_tags }]) => ({ Service: fold(name), Tags: strict_tags?.map(fold) ?? [] }))
+    .sort(byPrecedence)
 }
 
 /** A warning if the agent lacks the part of its locality that a policy prefers. */

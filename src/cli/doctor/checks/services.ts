@@ -2,6 +2,7 @@
 import { availabilityOfService } from '../../../api/overview/availability.ts'
 import type { FailingCheck } from '../../../api/overview/failures.ts'
 import { SERF_HEALTH } from '../../../model/catalog/health.ts'
+import { isCommonRole } from '../../../model/catalog/roles.ts'
 import { failsOpen, policyFor } from '../../../model/catalog/selection.ts'
 import { causeOf, summarize } from '../check-causes.ts'
 import { type Check, type Diagnosis, reportsOf } from '../facts.ts'
@@ -108,20 +109,15 @@ export const upstreams: Check = function* ({ upstreams = [], failing }) {
   }
 }
 
-/** The usual tags of a role that only one instance may have. */
-const ROLE_TAGS = new Set(['primary', 'master', 'leader', 'active'])
-
 export const rolesThatFailOpen: Check = function* (facts) {
   const agents = reportsOf(facts)
   const found = Object.entries(facts.serviceTags ?? {}).flatMap(([service, tags]) =>
-    [...new Set(tags?.map((tag) => tag.toLowerCase()))]
-      .filter((tag) => ROLE_TAGS.has(tag))
-      .flatMap((tag) => {
-        const open = agents.filter(({ report: { InstanceSelection: Policies = null } }) =>
-          failsOpen(policyFor({ Policies }, service), [tag]),
-        )
-        return open.length === 0 ? [] : { tag, name: `${tag}.${service}`, on: open.map(({ name }) => name) }
-      }),
+    [...new Set(tags?.map((tag) => tag.toLowerCase()))].filter(isCommonRole).flatMap((tag) => {
+      const open = agents.filter(({ report: { InstanceSelection: Policies = null } }) =>
+        failsOpen(policyFor({ Policies }, service), [tag]),
+      )
+      return open.length === 0 ? [] : { tag, name: `${tag}.${service}`, on: open.map(({ name }) => name) }
+    }),
   )
   if (found.length === 0) return
   const tags = [...new Set(found.map(({ tag }) => `"${tag}"`))].join(', ')

@@ -224,7 +224,7 @@ class Derivation {
     if (event.Type === 'maintenance-started') event.Reason = this.#text(check.Notes, OUTPUT_CHARS_MAX)
     if (event.Type.startsWith('drain-')) this.#describeDrain(event, check)
     if (check.ServiceID === '') setAffected(event, this.#servicesOn(Node, PeerName))
-    // A mark ends when its agent has synced or reports otherwise, which nobody has requested.
+    // An unsynced check ends when its agent has synced or reports otherwise, which nobody has requested.
     const isEndOfUnsynced = unsyncedKindOf(CheckID) !== undefined && !this.#losesTarget(check)
     if (after === undefined && !isEndOfUnsynced) this.#explain(event, cause)
   }

@@ -1,0 +1,99 @@
+/**
+ * When the leader gives an instance an unsynced check, and when it removes one. Gossip only brings forward what a
+ * successful sync would do, so an instance has no such check unless a row applies. Source: docs/internals/anti-entropy.md.
+ */
+import { type DecisionTable, decide } from '../../base/data/decision-table.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import { isCommonRole } from '../../model/catalog/roles.ts'
+import { UNSYNCED_KINDS, type UnsyncedKind } from '../../model/catalog/unsynced-check.ts'
+import { statements, type UnsyncedReport } from '../../model/cluster/unsynced-report.ts'
+
+/** `unchecked` means that a check or a probe has had no result yet. */
+export type Health = 'fine' | 'unchecked' | 'critical'
+
+/** What an agent says of one instance in the catalog. Its node's maintenance and checks count too. */
+export interface Reported {
+  /** `unknown`: the agent does not have it, but a sync might leave it, since someone else may have registered it. */
+  registration: 'held' | 'denied' | 'unknown'
+  isInMaintenance: boolean
+  /** `disputed`: the agent lacks a tag, and cannot tell since its start whether its tags or the catalog's are newer. */
+  role: 'held' | 'lost' | 'disputed'
+  health: Health
+}
+
+export interface Situation extends Reported {
+  /** By the checks that the agent has synced. */
+  catalog: 'maintenance' | 'critical' | 'passing'
+  /** The unsynced check that the instance has. */
+  existing: UnsyncedKind | 'none'
+  /** The node is alive again, and the catalog still has it as failed. */
+  isReturning: boolean
+  /** The report had no room for some instances, so it does not show that this one has recovered. */
+  isReportPartial: boolean
+}
+
+export type Reason = 'deregistered' | 'maintenance' | 'lost-role' | 'critical' | 'unchecked'
+/** With a reason, the instance gets the check for it. */
+export type Outcome = Reason | 'keep' | 'remove'
+
+const RULES: DecisionTable<Outcome, Situation> = [
+  // It is out of discovery already, even for those who fail open.
+  ['remove', { catalog: 'maintenance' }],
+
+  ['deregistered', { registration: 'denied' }],
+  ['maintenance', { isInMaintenance: true }],
+  ['lost-role', { role: 'lost' }],
+
+  // A restart of the agent must not bring back what it has reported before.
+  ['keep', { existing: 'excluded', registration: 'unknown' }],
+  ['keep', { existing: 'excluded', role: 'disputed' }],
+  ['keep', { existing: UNSYNCED_KINDS, health: 'unchecked' }],
+
+  ['critical', { catalog: 'passing', health: 'critical' }],
+  // Without a result, an instance stays as it is: in discovery after a quick restart, and out after a failure.
+  ['unchecked', { catalog: 'passing', health: 'unchecked', isReturning: true }],
+
+  ['keep', { isReportPartial: true }],
+]
+
+export function decideOutcome(situation: Situation): Outcome {
+  return decide(RULES, situation) ?? 'remove'
+}
+
+/** What an agent says of every instance until its first sync or report. */
+export const AT_START: Reported = { registration: 'held', isInMaintenance: false, role: 'held', health: 'unchecked' }
+
+/** @param checkIds the node's own checks in the catalog. One that is not there takes no instance out. */
+export function nodeHealthIn({ refutes, lists }: UnsyncedReport, checkIds: readonly string[]): Health {
+  const isDenied = (ofAll: string, ofOne: (id: string) => string) =>
+    checkIds.some((id) => refutes(ofAll) || lists(ofOne(id)))
+  if (isDenied(statements.notCritical(''), statements.nodeCheckPasses)) return 'critical'
+  return isDenied(statements.checked(''), statements.nodeCheckHasResult) ? 'unchecked' : 'fine'
+}
+
+export function reportedOf(report: UnsyncedReport, service: NodeService, ofNode: Health): Reported {
+  const { refutes, lists } = report
+  const { ID } = service
+  // The filter refutes everything about a row that is not the agent's, so it counts only if a sync would remove that.
+  const denies = refutes(statements.keepsUnknownRows) ? refutes : lists
+  const isRegistered = statements.registered(ID, service.Service)
+  const isUnknown = refutes(isRegistered)
+  const isUnchecked = denies(statements.checked(ID)) || (isUnknown && refutes(statements.knowsCatalog))
+  const isCritical = ofNode === 'critical' || denies(statements.notCritical(ID))
+  const registration = isUnknown ? 'unknown' : 'held'
+  const otherHealth = isUnchecked ? 'unchecked' : ofNode
+  return {
+    registration: denies(isRegistered) ? 'denied' : registration,
+    isInMaintenance: denies(statements.inService(ID)) || refutes(statements.inService('')),
+    role: isUnknown ? 'held' : roleIn(report, service),
+    health: isCritical ? 'critical' : otherHealth,
+  }
+}
+
+/** Only the agent's `EnableTagOverride` counts: a tool that sets tags through the catalog may have dropped the row's. */
+function roleIn({ refutes, lists }: UnsyncedReport, { ID, Tags }: NodeService): Reported['role'] {
+  const absent = (Tags ?? []).filter((tag) => refutes(statements.tagged(ID, tag)))
+  if (absent.some((tag) => lists(statements.tagged(ID, tag)))) return 'lost'
+  if (refutes(statements.tagsOverridden(ID))) return absent.some(isCommonRole) ? 'lost' : 'held'
+  return absent.length > 0 && refutes(statements.knowsCatalog) ? 'disputed' : 'held'
+}

@@ -1,0 +1,31 @@
+/** Which tags of this node's instances are roles (model/catalog/roles.ts), and which of them an instance still has. */
+import { fold } from '../../base/text/text.ts'
+import type { NodeService } from '../../model/catalog/catalog.ts'
+import { isCommonRole } from '../../model/catalog/roles.ts'
+import { entryFor } from '../../model/catalog/selection.ts'
+import type { LocalState } from './state.ts'
+
+/** The folded roles of an instance that only its agent knows to be roles. */
+export function declaredRoles(state: LocalState, { ID, Service }: NodeService): string[] {
+  const probes = state.services.get(probedIdOf(state, ID))?.tagging?.conditionalTags ?? []
+  return [...probes.map(({ tag }) => fold(tag)), ...(entryFor(state.strictTags, Service)?.Tags ?? [])]
+}
+
+export function isRole(state: LocalState, service: NodeService, tag: string): boolean {
+  return isCommonRole(tag) || declaredRoles(state, service).includes(fold(tag))
+}
+
+/** The conditional tags of an instance whose probes have had no result yet. They are neither present nor lost. */
+export function unprobedTags(state: LocalState, id: string): string[] {
+  return [...(state.unprobedTags.get(probedIdOf(state, id)) ?? [])]
+}
+
+/** With `EnableTagOverride`, a sync keeps the catalog's tags unless the agent's are newer. */
+export function adoptsTags(state: LocalState, { ID, EnableTagOverride }: NodeService): boolean {
+  return EnableTagOverride && !state.retagged.has(ID)
+}
+
+/** A sidecar may follow the probes of its service. */
+function probedIdOf(state: LocalState, id: string): string {
+  return state.services.get(id)?.tagging?.tagsFrom ?? id
+}

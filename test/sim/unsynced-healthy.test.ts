@@ -1,0 +1,141 @@
+/** Whole agents: an unsynced report takes nothing out of discovery that a successful sync would leave there. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { ROOT } from './agents/datacenter.ts'
+import { type Cluster, inCluster, withHost } from './agents/unsynced-cluster.ts'
+
+const nodeCheck = (ttl: string) => ({ checks: [{ id: 'disk', name: 'disk', ttl, status: 'passing' }] })
+const RPC = { port: 8300 }
+
+/** As a tool does it that does not repeat `EnableTagOverride`. */
+async function writeToCatalog(dc: Cluster, Service: string, Tags: string[] = []): Promise<void> {
+  const request = { Node: 'host', SkipNodeUpdate: true, Service: { ID: Service, Service, Tags } }
+  await dc.json('PUT /v1/catalog/register', request)
+}
+
+async function preparedQuery(dc: Cluster, Service: string): Promise<() => Promise<boolean>> {
+  await dc.json('POST /v1/query', { Name: Service, Service: { Service } })
+  const resolves = async () => (await dc.resolve(`${Service}.query.consul`, dc.host, 5000))?.length === 1
+  await dc.until('the query', resolves)
+  return resolves
+}
+
+for (const agent of [ROOT, '']) {
+  test(`a node check that no token may register takes nothing out, ${agent ? 'with' : 'without'} an agent token`, () =>
+    withHost({ agent }, nodeCheck('1h'), async (dc) => {
+      await dc.register('web')
+      await dc.becomes('web', true)
+      await dc.atHost('PUT /v1/agent/check/fail/disk')
+      await dc.stays({ 'web?': true }, 15_000)
+      assert.equal(await dc.isReporting(), false)
+      dc.cut([dc.host], dc.servers, RPC)
+      await dc.report()
+      await dc.stays({ 'web?': true }, 3000)
+      await Promise.all([dc.restartHost(), dc.stays({ 'web?': true }, 10_000)])
+    }))
+}
+
+test('a node check in the catalog counts, also if it fails after a restart during the cut', () =>
+  withHost({ agent: ROOT, default: ROOT }, nodeCheck('30s'), async (dc) => {
+    await dc.register('web')
+    await dc.becomes('web', true)
+    dc.cut([dc.host], dc.servers, RPC)
+    await dc.restartHost()
+    await dc.stays({ 'web?': true }, 25_000, 500)
+    await dc.becomes('web', false, 15_000)
+  }))
+
+test('a failover through the catalog stands, although the agent changes other fields during the cut', () =>
+  inCluster(async (dc) => {
+    await dc.register('db', ['replica'])
+    const heal = dc.cut([dc.host], dc.servers, RPC)
+    await dc.report()
+    await writeToCatalog(dc, 'db', ['primary'])
+    await dc.register('db', ['replica'], { Meta: { build: '2' } })
+    await dc.stays({ 'db?tag=primary': true }, 70_000, 500)
+    heal()
+    await Promise.all([dc.synced(), dc.stays({ 'db?tag=primary': true }, 45_000, 500)])
+  }))
+
+test("a changed version tag takes nothing out, also not from the agent's own answers", () =>
+  withHost({ agent: ROOT, default: ROOT }, {}, async (dc) => {
+    await dc.register('web', ['v1'], { EnableTagOverride: false })
+    const resolvesAtHost = await preparedQuery(dc, 'web')
+    const heal = dc.cut([dc.host], dc.servers, RPC)
+    await Promise.all([dc.register('web', ['v2'], { EnableTagOverride: false }), dc.report()])
+    await dc.stays({ 'web?': true }, 5000)
+    assert.deepEqual(await dc.unsyncedChecks(), [])
+    assert.ok(await resolvesAtHost())
+    heal()
+    await dc.becomes('v2.web', true, 45_000)
+  }))
+
+test('a strict tag is a role even without fail_open, and stays out after a restart during the cut', () =>
+  withHost(
+    { agent: ROOT },
+    { proconsul: { instance_selection: { 'd*': { strict_tags: ['Writer'] } } } },
+    async (dc) => {
+      await dc.register('db', ['writer'], { EnableTagOverride: false })
+      await dc.becomes('writer.db', true)
+      dc.cut([dc.host], dc.servers, RPC)
+      await Promise.all([dc.register('db', [], { EnableTagOverride: false }), dc.becomes('writer.db', false)])
+      await Promise.all([dc.restartHost(), dc.stays({ 'db?': false }, 12_000)])
+    },
+  ))
+
+test("a new check without a result, or an alias without servers, takes nothing out of the agent's own answers", () =>
+  withHost({ agent: ROOT, default: ROOT }, {}, async (dc) => {
+    await dc.register('web', [], { Check: { CheckID: 'alias', AliasNode: 'relay' } })
+    const resolvesAtHost = await preparedQuery(dc, 'web')
+    dc.cut([dc.host], dc.servers, { ...RPC, rejects: true })
+    await dc.atHost('PUT /v1/agent/check/register', { Name: 'new', ServiceID: 'web', TTL: '1h' })
+    await dc.stays({ 'web?': true }, 40_000, 500)
+    assert.match(await dc.send('GET /v1/agent/checks', '', { at: dc.host }), /Failure checking aliased node/)
+    assert.ok(await resolvesAtHost())
+  }))
+
+for (const mayRead of [true, false]) {
+  test(`a row of another owner stays if the agent may ${mayRead ? 'read but not remove' : 'not read'} it`, () =>
+    withHost({}, {}, async (dc) => {
+      if (mayRead) await dc.letAnonymousRead()
+      await dc.register('web')
+      await writeToCatalog(dc, 'external', ['primary'])
+      await dc.stays({ 'external?': true }, 130_000, 1000)
+      dc.cut([dc.host], dc.servers, RPC)
+      await dc.report()
+      await Promise.all([dc.restartHost(), dc.stays({ 'external?': true, 'web?': true }, 12_000)])
+    }))
+}
+
+test('a healthy instance whose token was deleted outlasts a restart of an agent that may not read it', () =>
+  withHost({}, {}, async (dc) => {
+    const agent = await dc.createToken('node "host" { policy = "write" }')
+    await dc.atHost('PUT /v1/agent/token/agent', { Token: agent.SecretID })
+    const token = await dc.registerWithOwnToken('web')
+    await dc.json(`DELETE /v1/acl/token/${token.AccessorID}`)
+    const acl = { enabled: true, default_policy: 'deny', tokens: { agent: agent.SecretID } }
+    await dc.host.handOver({ acl })
+    await Promise.all([dc.restartHost(), dc.stays({ 'web?': true }, 10_000)])
+    await Promise.all([dc.atHost('PUT /v1/agent/check/fail/web'), dc.becomes('web', false)])
+  }))
+
+for (const [how, name, request, content] of [
+  ['is critical', 'web', 'PUT /v1/agent/check/fail/web', ''],
+  ['is deregistered', 'web', 'PUT /v1/agent/service/deregister/web', ''],
+  ['has lost its role', 'primary.web', 'PUT /v1/agent/service/register', { Name: 'web' }],
+] as const) {
+  test(`an instance that ${how} stays out through syncs and restarts after its only token was deleted`, () =>
+    withHost({}, {}, async (dc) => {
+      const token = await dc.registerWithOwnToken('web', ['primary'])
+      const heal = dc.cut([dc.host], dc.servers, RPC)
+      const change = dc.send(request, content, { at: dc.host, token: token.SecretID })
+      await Promise.all([change, dc.json(`DELETE /v1/acl/token/${token.AccessorID}`), dc.becomes(name, false)])
+      heal()
+      await dc.stays({ 'web?': false }, 130_000, 1000)
+      await Promise.all([dc.restartHost(), dc.stays({ 'web?': false }, 20_000, 200)])
+      await dc.registerWithOwnToken('web')
+      await dc.atHost('PUT /v1/agent/check/pass/web')
+      await dc.synced()
+      assert.ok(await dc.resolves('web'))
+    }))
+}
