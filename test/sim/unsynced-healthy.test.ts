@@ -5,6 +5,7 @@ import { ROOT } from './agents/datacenter.ts'
 import { type Cluster, inCluster, withHost } from './agents/unsynced-cluster.ts'
 
 const nodeCheck = (ttl: string) => ({ checks: [{ id: 'disk', name: 'disk', ttl, status: 'passing' }] })
+const SERVICE_CHECK = { id: 'other', name: 'other', service_id: 'web', ttl: '1h' }
 const RPC = { port: 8300 }
 
 /** As a tool does it that does not repeat `EnableTagOverride`. */
@@ -31,6 +32,17 @@ for (const agent of [ROOT, '']) {
       dc.cut([dc.host], dc.servers, RPC)
       await dc.report()
       await dc.stays({ 'web?': true }, 3000)
+      await Promise.all([dc.restartHost(), dc.stays({ 'web?': true }, 10_000)])
+    }))
+
+  test(`nor does such a check of a service, ${agent ? 'with' : 'without'} an agent token`, () =>
+    withHost({ agent }, { service: { name: 'web', token: ROOT }, check: SERVICE_CHECK }, async (dc) => {
+      await dc.becomes('web', true)
+      await dc.atHost('PUT /v1/agent/check/fail/other')
+      await dc.stays({ 'web?': true }, 15_000)
+      assert.equal(await dc.isReporting(), false)
+      dc.cut([dc.host], dc.servers, RPC)
+      await dc.report()
       await Promise.all([dc.restartHost(), dc.stays({ 'web?': true }, 10_000)])
     }))
 }

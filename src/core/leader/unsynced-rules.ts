@@ -10,6 +10,7 @@ import { statements, type UnsyncedReport } from '../../model/cluster/unsynced-re
 
 /** `unchecked` means that a check or a probe has had no result yet. */
 export type Health = 'fine' | 'unchecked' | 'critical'
+const WORST_FIRST = ['critical', 'unchecked'] as const
 
 /** What an agent says of one instance in the catalog. Its node's maintenance and checks count too. */
 export interface Reported {
@@ -63,31 +64,43 @@ export function decideOutcome(situation: Situation): Outcome {
 /** What an agent says of every instance until its first sync or report. */
 export const AT_START: Reported = { registration: 'held', isInMaintenance: false, role: 'held', health: 'unchecked' }
 
-/** @param checkIds the node's own checks in the catalog. One that is not there takes no instance out. */
-export function nodeHealthIn({ refutes, lists }: UnsyncedReport, checkIds: readonly string[]): Health {
-  const isDenied = (ofAll: string, ofOne: (id: string) => string) =>
-    checkIds.some((id) => refutes(ofAll) || lists(ofOne(id)))
-  if (isDenied(statements.notCritical(''), statements.nodeCheckPasses)) return 'critical'
-  return isDenied(statements.checked(''), statements.nodeCheckHasResult) ? 'unchecked' : 'fine'
+/** @param checkIds the node's own checks in the catalog. Without any, an agent of 0.6.0 means one that is not there. */
+export function nodeHealthIn(report: UnsyncedReport, checkIds: readonly string[]): Health {
+  return checkIds.length === 0 ? 'fine' : healthIn(report, report.refutes, '', checkIds)
 }
 
-export function reportedOf(report: UnsyncedReport, service: NodeService, ofNode: Health): Reported {
+/** @param checkIds the instance's checks in the catalog */
+export function reportedOf(
+  report: UnsyncedReport,
+  service: NodeService,
+  checkIds: readonly string[],
+  ofNode: Health,
+): Reported {
   const { refutes, lists } = report
   const { ID } = service
   // The filter refutes everything about a row that is not the agent's, so it counts only if a sync would remove that.
   const denies = refutes(statements.keepsUnknownRows) ? refutes : lists
-  const isRegistered = statements.registered(ID, service.Service)
-  const isUnknown = refutes(isRegistered)
-  const isUnchecked = denies(statements.checked(ID)) || (isUnknown && refutes(statements.knowsCatalog))
-  const isCritical = ofNode === 'critical' || denies(statements.notCritical(ID))
+  const registered = statements.registered(ID, service.Service)
+  const isUnknown = refutes(registered)
   const registration = isUnknown ? 'unknown' : 'held'
-  const otherHealth = isUnchecked ? 'unchecked' : ofNode
+  const ofUnknown = isUnknown && refutes(statements.knowsCatalog) ? 'unchecked' : 'fine'
+  const healths = [ofNode, ofUnknown, healthIn(report, denies, ID, checkIds)]
   return {
-    registration: denies(isRegistered) ? 'denied' : registration,
+    registration: denies(registered) ? 'denied' : registration,
     isInMaintenance: denies(statements.inService(ID)) || refutes(statements.inService('')),
     role: isUnknown ? 'held' : roleIn(report, service),
-    health: isCritical ? 'critical' : otherHealth,
+    health: WORST_FIRST.find((health) => healths.includes(health)) ?? 'fine',
   }
+}
+
+function healthIn(
+  { lists }: UnsyncedReport,
+  denies: (statement: string) => boolean,
+  id: string,
+  checkIds: readonly string[],
+): Health {
+  if (denies(statements.notCritical(id)) || checkIds.map(statements.checkPasses).some(lists)) return 'critical'
+  return denies(statements.checked(id)) || checkIds.map(statements.checkHasResult).some(lists) ? 'unchecked' : 'fine'
 }
 
 /** Only the agent's `EnableTagOverride` counts: a tool that sets tags through the catalog may have dropped the row's. */

@@ -123,19 +123,20 @@ function* situationsOf(txn: ReadTxn, { name, tags }: Member): Iterable<[string, 
   const isReturning = txn.get('checks', checkKey(name, SERF_HEALTH))?.Status === 'critical'
   const isReportPartial = report !== undefined && report.omitted > 0
   const nodeChecks = syncedChecks(txn, name, '')
-  const nodeCheckIds = nodeChecks.map(({ CheckID }) => CheckID)
-  const ofNode = report === undefined ? 'unchecked' : nodeHealthIn(report, nodeCheckIds)
+  const ofNode = report === undefined ? 'unchecked' : nodeHealthIn(report, idsOf(nodeChecks))
   const criticalOfNode = nodeChecks.filter(isCritical)
   for (const { Service } of txn.prefix('services', nodePrefix(name))) {
     const { ID } = Service
     if (ID === 'consul') continue
-    const reported = report === undefined ? AT_START : reportedOf(report, Service, ofNode)
-    const catalog = statusOf([...criticalOfNode, ...syncedChecks(txn, name, ID).filter(isCritical)])
+    const checks = syncedChecks(txn, name, ID)
+    const reported = report === undefined ? AT_START : reportedOf(report, Service, idsOf(checks), ofNode)
+    const catalog = statusOf([...criticalOfNode, ...checks.filter(isCritical)])
     const existing = UNSYNCED_KINDS.findLast((kind) => hasCheck(txn, name, kind, ID)) ?? 'none'
     yield [ID, { ...reported, catalog, existing, isReturning, isReportPartial }]
   }
 }
 
+const idsOf = (checks: readonly HealthCheck[]) => checks.map(({ CheckID }) => CheckID)
 const isCritical = ({ Status }: HealthCheck) => Status === 'critical'
 
 function hasCheck(txn: ReadTxn, node: string, kind: UnsyncedKind, serviceId: string): boolean {

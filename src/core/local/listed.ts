@@ -19,7 +19,7 @@ export function worst(checks: Iterable<HealthCheck>): number {
 
 export class Listed {
   /** Whether a read has shown the node, and with it all its own checks. */
-  hasAllNodeChecks = false
+  #hasAllNodeChecks = false
   /** Whether a read has shown all rows. */
   #isComplete = false
   readonly #services = new Map<string, Pick<NodeService, 'Service' | 'Tags'>>()
@@ -33,6 +33,11 @@ export class Listed {
   /** Whether the catalog may have this service without the agent's knowledge. */
   isUnknown(id: string): boolean {
     return !this.#isComplete && !this.#services.has(fold(id))
+  }
+
+  /** Whether the catalog may have a check of this service, or for "" of the node, without the agent's knowledge. */
+  mayHaveUnknownChecks(service: string): boolean {
+    return !this.#isComplete && (service !== '' || !this.#hasAllNodeChecks)
   }
 
   tagsOf(id: string): readonly string[] {
@@ -84,9 +89,13 @@ export class Listed {
     if (siblings.size === 0) this.#checksByService.delete(key)
   }
 
+  nodeWasRead(): void {
+    this.#hasAllNodeChecks = true
+  }
+
   /** Call before adding the rows of a read from which ACLs have hidden nothing. */
   startComplete(): void {
-    this.#isComplete = this.hasAllNodeChecks = true
+    this.#isComplete = true
     this.#services.clear()
     this.#checks.clear()
     this.#checksByService.clear()

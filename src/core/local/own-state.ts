@@ -3,7 +3,7 @@ import type { OwnState } from '../../model/catalog/own-state.ts'
 import { CRITICAL, PASSING, severity } from './listed.ts'
 import { adoptsTags, isRole, unprobedTags } from './roles.ts'
 import type { LocalState } from './state.ts'
-import { countsForNode, Verdicts } from './verdicts.ts'
+import { checkCounts, Verdicts } from './verdicts.ts'
 
 export function ownState(state: LocalState, revision: () => number): OwnState {
   const spelled = (serviceId: string) => state.serviceIdLike(serviceId) ?? serviceId
@@ -26,7 +26,7 @@ export function ownState(state: LocalState, revision: () => number): OwnState {
     failingChecks: (serviceId) =>
       state.healthOf(spelled(serviceId)).filter((check) => {
         const id = check.CheckID
-        if (severity(check) === PASSING || (serviceId === '' && !countsForNode(state, id))) return false
+        if (severity(check) === PASSING || !checkCounts(state, id)) return false
         if (severity(check) === CRITICAL) return new Verdicts(state).ofCheck(id) === 'critical'
         return !state.restoredChecks.has(id)
       }),

@@ -5,10 +5,10 @@
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { CRITICAL, PASSING, severity, worst } from './listed.ts'
-import type { Task } from './sync-calls.ts'
+import type { Failure, Task } from './sync-calls.ts'
 import type { InstancePlan, Planned } from './sync-plan.ts'
 import type { SyncWrites } from './sync-writes.ts'
-import { Verdicts } from './verdicts.ts'
+import { checkCounts, Verdicts } from './verdicts.ts'
 
 /** One request. */
 interface Batch {
@@ -27,16 +27,19 @@ export class InstanceSync {
   /** Until it is written. */
   #service: Planned<NodeService> | undefined
   #error: string | undefined
+  /** The planned health, without the checks that have turned out never to have had permission. */
+  #health: HealthCheck[]
 
   constructor(writes: SyncWrites, plan: InstancePlan) {
     this.#writes = writes
     this.#plan = plan
     this.#service = plan.service
+    this.#health = plan.health
   }
 
   *run(): Task {
     const { state, settings, log } = this.#writes.deps
-    const { id, service, checks, health } = this.#plan
+    const { id, service, checks } = this.#plan
     this.#error = service && settings.refusal?.(service.row)
     if (this.#error !== undefined) {
       log('error', 'Service registration refused', { service: id, error: this.#error })
@@ -44,8 +47,8 @@ export class InstanceSync {
     }
     for (const batch of this.#byToken()) {
       // A healthier batch must not go ahead without a failing one that was rejected.
-      const shown = Math.max(state.listed.floor(health), worst(rowsOf(batch)))
-      if (this.#error === undefined || shown >= worst(health)) yield* this.#send(batch)
+      const shown = Math.max(state.listed.floor(this.#health), worst(rowsOf(batch)))
+      if (this.#error === undefined || shown >= worst(this.#health)) yield* this.#send(batch)
     }
     if (this.#isOutdated()) {
       this.#writes.postpone({ services: service ? [id] : [], checks: checks.map(({ row }) => row.CheckID) })
@@ -75,6 +78,11 @@ export class InstanceSync {
       if (service !== undefined) this.#service = undefined
       return
     }
+    if (this.#hasNeverHadPermission(batch, failure)) {
+      const denied = new Set(rowsOf(batch).map(({ CheckID }) => CheckID))
+      this.#health = this.#health.filter(({ CheckID }) => !denied.has(CheckID))
+      return
+    }
     this.#error ??= failure.message
     if (failure.cause === 'missing' && this.#plan.service === undefined) {
       // Someone deleted the service, and perhaps the node's checks too.
@@ -91,6 +99,13 @@ export class InstanceSync {
     // If the catalog has the service from earlier, its health must stay current.
     const mayBeListed = failure.cause !== 'denied' || state.listed.serviceName(id) !== undefined
     if (service !== undefined && mayBeListed) yield* this.#send({ ...batch, hasService: false })
+  }
+
+  /** As in Consul, the instance is then listed without these checks. That does not hold for a deleted token. */
+  #hasNeverHadPermission({ checks }: Batch, { code }: Failure): boolean {
+    const { state } = this.#writes.deps
+    if (code !== 'permission-denied' || checks.length === 0 || state.withdrawn.has(this.#plan.id)) return false
+    return checks.every(({ row }) => !checkCounts(state, row.CheckID))
   }
 
   /** Splits a refused batch, to find the request that is at fault. */
@@ -127,7 +142,8 @@ export class InstanceSync {
    */
   *#withdraw(): Task {
     const { state, log } = this.#writes.deps
-    const { id, health } = this.#plan
+    const { id } = this.#plan
+    const health = this.#health
     if (state.withdrawn.has(id) || state.listed.floor(health) >= worst(health)) return
     const verdicts = new Verdicts(state)
     const worstChecks = health.filter((check) => severity(check) === worst(health))

@@ -216,7 +216,7 @@ export class SyncRun {
     if (!node.ResultsFilteredByACLs && node.NodeServices?.Node)
       logRemovedServices(this.#deps, state, node.NodeServices.Services ?? [])
     if (this.#hasReadAll()) state.listed.startComplete()
-    else if (node.NodeServices?.Node) state.listed.hasAllNodeChecks = true
+    else if (node.NodeServices?.Node) state.listed.nodeWasRead()
     state.nodeDirty ||= !sameNodeInfo(node.NodeServices?.Node ?? null, settings)
     if (!this.#deps.reporter.assessor.hasSynced) recoverRetagged(state, health.HealthChecks ?? [])
     compareServices(state, node.NodeServices?.Services ?? [])

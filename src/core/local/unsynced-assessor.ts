@@ -10,7 +10,7 @@ import { type Statements, statements } from '../../model/cluster/unsynced-report
 import { CRITICAL, severity } from './listed.ts'
 import { adoptsTags, declaredRoles, isRole, unprobedTags } from './roles.ts'
 import type { LocalState } from './state.ts'
-import { countsForNode, type Verdict, Verdicts, worse } from './verdicts.ts'
+import { checkCounts, type Verdict, Verdicts, worse } from './verdicts.ts'
 
 /** In the order in which they get room in a report: a second primary does more harm than a deregistered instance. */
 const PROBLEMS = ['lost-role', 'deregistered', 'maintenance', 'critical', 'unchecked'] as const
@@ -71,28 +71,28 @@ export class UnsyncedAssessor {
       if (service === undefined && state.serviceIdLike(id) !== undefined) continue
       const verdict = worse(verdicts.ofInstance(id), unprobedTags(state, id).length > 0 ? 'unchecked' : 'fine')
       if (id === '' || service !== undefined) for (const each of this.#held(id, service, verdict)) held.push(each)
-      if (service !== undefined) for (const each of this.#absentRoles(service)) deniedIfListed.push(each)
       if (id !== '' && !this.#mayBeListed(id)) continue
+      const ofUnlisted = this.#unlistedChecks(id, verdicts)
+      const ofRoles = service === undefined ? [] : this.#absentRoles(service)
+      for (const each of [...ofUnlisted, ...ofRoles]) deniedIfListed.push(each)
       const finding = this.#findingOf(id, service, verdict)
       if (finding !== undefined) findings.push(finding)
+      const hasUnknownRow = service !== undefined && state.listed.isUnknown(id)
+      const mayHaveFailingCheck = ofUnlisted.length > 0 && state.listed.mayHaveUnknownChecks(id)
       if (finding !== undefined && finding.problem !== 'unchecked') failing.add(id)
-      else if (finding !== undefined || (service !== undefined && state.listed.isUnknown(id))) doubtful.add(id)
+      else if (finding !== undefined || hasUnknownRow || mayHaveFailingCheck) doubtful.add(id)
     }
     const denied = PROBLEMS.flatMap((problem) => findings.filter((each) => each.problem === problem))
-    const unlisted = [...state.checksOf('')].filter((id) => !countsForNode(state, id))
-    const critical = unlisted.filter((id) => verdicts.ofCheck(id) === 'critical')
-    if (!state.listed.hasAllNodeChecks && unlisted.some((id) => verdicts.ofCheck(id) !== 'fine')) doubtful.add('')
-    return {
-      held,
-      denied: denied.map((each) => each.denied),
-      deniedIfListed: [
-        ...critical.map(statements.nodeCheckPasses),
-        ...unlisted.filter((id) => verdicts.ofCheck(id) === 'unchecked').map(statements.nodeCheckHasResult),
-        ...deniedIfListed,
-      ],
-      failing,
-      doubtful,
-    }
+    return { held, denied: denied.map((each) => each.denied), deniedIfListed, failing, doubtful }
+  }
+
+  /** The statements to deny of the checks that count only if the catalog has them, which the leader can see. */
+  #unlistedChecks(id: string, verdicts: Verdicts): string[] {
+    return [...this.#state.checksOf(id)].flatMap((checkId) => {
+      const verdict = checkCounts(this.#state, checkId) ? 'fine' : verdicts.ofCheck(checkId)
+      if (verdict === 'fine') return []
+      return verdict === 'critical' ? statements.checkPasses(checkId) : statements.checkHasResult(checkId)
+    })
   }
 
   *#held(id: string, service: NodeService | undefined, verdict: Verdict): Iterable<string> {

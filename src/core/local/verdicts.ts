@@ -24,7 +24,7 @@ export class Verdicts {
     this.#state = state
   }
 
-  /** Of an instance's own checks, or for "" of those of the node that count. */
+  /** Of the checks that count of an instance, or for "" of the node. */
   ofInstance(id: string, depth = 0): Verdict {
     const known = this.#known.get(id)
     if (known !== undefined || depth > ALIAS_DEPTH_MAX) return known ?? 'fine'
@@ -32,7 +32,7 @@ export class Verdicts {
     this.#known.set(id, 'fine')
     let verdict: Verdict = 'fine'
     for (const checkId of this.#state.checksOf(id)) {
-      if (id !== '' || countsForNode(this.#state, checkId)) verdict = worse(verdict, this.ofCheck(checkId, depth))
+      if (checkCounts(this.#state, checkId)) verdict = worse(verdict, this.ofCheck(checkId, depth))
     }
     this.#known.set(id, verdict)
     return verdict
@@ -53,7 +53,14 @@ export class Verdicts {
   }
 }
 
-/** A node's check that the catalog lacks may be one that no token may register, and it would take out every instance. */
-export function countsForNode(state: LocalState, checkId: string): boolean {
-  return checkId === NODE_MAINTENANCE || state.listed.check(checkId) !== undefined
+/**
+ * A check that the catalog lacks may be one that no token may register. Consul never shows such a check, so it may have
+ * been failing for years. A service's check is above that doubt if it has the service's token, or a request's.
+ */
+export function checkCounts(state: LocalState, id: string): boolean {
+  const entry = state.check(id)
+  if (entry === undefined || id === NODE_MAINTENANCE || state.listed.check(id) !== undefined) return true
+  const service = state.services.get(entry.check.ServiceID)
+  if (service === undefined) return false
+  return !entry.configured || (service.definition !== undefined && service.token === entry.token)
 }

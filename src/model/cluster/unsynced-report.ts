@@ -27,9 +27,9 @@ export const statements = {
   knowsCatalog: 'n',
   /** A sync may leave the rows that the agent does not have, since its token may not find or remove them. */
   keepsUnknownRows: 'u',
-  /** Of a node's check that the agent does not know the catalog to have. These two are never in the filter. */
-  nodeCheckPasses: (checkId: string) => `p${fold(checkId)}`,
-  nodeCheckHasResult: (checkId: string) => `h${fold(checkId)}`,
+  /** Of a check that the agent does not know the catalog to have. These two are never in the filter. */
+  checkPasses: (checkId: string) => `p${fold(checkId)}`,
+  checkHasResult: (checkId: string) => `h${fold(checkId)}`,
 }
 
 export interface Statements {
