@@ -30,6 +30,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/kv-history.test.ts',
   'test/sim/founding.test.ts',
   'test/sim/cluster-choice.test.ts',
+  'test/sim/planned-move.test.ts',
   'test/sim/replaced-state.test.ts',
   'test/sim/last-known.test.ts',
   'test/sim/own-instances.test.ts',

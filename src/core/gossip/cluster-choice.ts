@@ -202,7 +202,8 @@ export class ClusterChoice {
   }
 
   #afterListJoin(listed: ResolvedList, outcome: JoinOutcome): JoinVerdict {
-    const { refusals } = outcome
+    // After a move, a stranger may have the old addresses, and so look like a rebuilt cluster.
+    const refusals = outcome.refusals.toSorted((a, b) => Number(this.#hasSameData(b)) - Number(this.#hasSameData(a)))
     const lead = this.#joinList.leadOf(listed.addresses, refusals)
     const restOfList = this.#joinList.restOf(listed.addresses, outcome)
     if (refusals.some((other) => this.#decide({ other, lead, listed, restOfList }))) return 'changed'
@@ -230,6 +231,11 @@ export class ClusterChoice {
     return Servers.length > 0 && Servers.every((address) => theirs.has(address))
   }
 
+  #hasSameData(other: Refusal): boolean {
+    const { DataID } = this.#options.memory.record
+    return DataID !== '' && dataIdOf(other) === DataID
+  }
+
   #encounterOf({ other, lead, restOfList = 'none', ownServers }: Meeting): Encounter {
     const { list, memory, search } = this.#options
     const { now } = list.timers
@@ -239,7 +245,7 @@ export class ClusterChoice {
       ownServers: ownServers ?? (search.hasLiveServer ? 'alive' : 'gone'),
       restOfList,
       hasJoinAddresses: memory.hasJoinAddresses,
-      hasSameData: memory.record.DataID !== '' && dataIdOf(other) === memory.record.DataID,
+      hasSameData: this.#hasSameData(other),
       hasAllAddresses: this.#hasAllAddresses(other),
       isAtKnownAddress: lead === 'known-list' || lead === 'memory' || memory.knowsAny(other.servers),
       hasQuorum: other.servers.length >= memory.quorumFor(other.clusterId),

@@ -63,8 +63,8 @@ const RULES: readonly [Change, Condition][] = [
   // A smaller cluster there is probably one server that has lost its disk, and has booted before the others.
   ['follow', { ownServers: 'gone', standing: 'new', isAtKnownAddress: true, hasQuorum: true }],
   ['follow', { ownServers: 'gone', standing: 'new', isAtKnownAddress: true, hasWaited: true }],
-  // The operator has restored a backup into such a server, and has stopped the others.
-  ['follow', { ownServers: 'gone', standing: 'rival', lead: 'known-list', restOfList: 'none', hasSameData: true }],
+  // The operator has restored a backup into such a server, or into one at a spare address, and has stopped the others.
+  ['follow', { ownServers: 'gone', standing: 'rival', lead: 'known-list', hasSameData: true }],
 ]
 
 /** @returns undefined if the agent stays */
