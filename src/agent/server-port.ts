@@ -19,6 +19,7 @@ import { serverPeers } from './network/server-peers.ts'
 import { trustMesh } from './network/tls/mesh-roots.ts'
 import type { NodeDeps } from './node.ts'
 import type { RaftState } from './raft/open.ts'
+import { namingOlderSyncs } from './server/older-syncs.ts'
 import { otherClusterCheck } from './server/other-cluster.ts'
 import type { Subscriptions } from './server/subscribe/serve.ts'
 import { serveSubscriptions } from './server/subscribe/serve.ts'
@@ -58,7 +59,8 @@ export function servePort(
 ): Subscriptions {
   const { port, raft, pools, forwarding, acls, features, rpc, snapshots, services } = served
   const { store, replica } = raft
-  const servers = () => (pools.wan?.serf.members() ?? []).concat(pools.lanServers())
+  const wanMembers = () => pools.wan?.serf.members() ?? []
+  const servers = () => wanMembers().concat(pools.lanServers())
   const log = host.log.named('server')
   const isOtherCluster = otherClusterCheck({ config, enrollment }, pools.cluster, replica)
   const subscriptions = serveSubscriptions({
@@ -78,7 +80,11 @@ export function servePort(
   if (config.connect.enabled && (config.autoConfig.signs || config.autoConfig.authorization !== undefined)) {
     disposables.adopt(trustMesh({ store, tls, carryOver, log }), stop)
   }
-  const { call, peek } = servingOlderAgents(rpc.gate, () => features.onlyProconsul('templated-policies'))
+  const gate = namingOlderSyncs(rpc.gate, {
+    named: (name) => pools.lan.serf.roster.named(name),
+    members: () => wanMembers().concat(pools.lanMembers()),
+  })
+  const { call, peek } = servingOlderAgents(gate, () => features.onlyProconsul('templated-policies'))
   port.open({
     caller: {
       call,

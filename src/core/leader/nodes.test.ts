@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { aRegistration, aService } from '../../../test/support/cluster.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import { SERF_HEALTH } from '../../model/catalog/health.ts'
+import { sentBy } from '../../model/catalog/sender.ts'
 import { markId } from '../../model/catalog/unsynced-check.ts'
 import { claims, STARTING, SYNC_TAG, shortHash } from '../../model/cluster/sync-report.ts'
 import type { Command } from '../../model/command.ts'
@@ -15,6 +16,7 @@ import { changedNodes, Nodes, type NodesInput, WRITES_MAX } from './nodes.ts'
 
 const ID = '11111111-1111-1111-1111-111111111111'
 const AGENT_META = { 'consul-network-segment': '' }
+const LIKE_A_SYNC = { ID, NodeMeta: AGENT_META, SkipNodeUpdate: true }
 const STATUS = { join: 'alive', update: 'alive', failed: 'failed', leave: 'left' } as const
 
 class Server {
@@ -51,7 +53,7 @@ class Server {
   }
 
   sync(name: string): void {
-    this.register(name, { ID, NodeMeta: AGENT_META, SkipNodeUpdate: true })
+    this.register(name, { ...LIKE_A_SYNC, ...sentBy('own-agent') })
   }
 
   /** Changes the roster, and returns the event. */
@@ -153,6 +155,9 @@ const WITHOUT_AGENT: Record<string, Partial<RegisterRequest>> = {
   'a synthetic node': { NodeMeta: { 'synthetic-node': 'true' }, SkipNodeUpdate: true },
   "a copy of an agent's node": { ID, NodeMeta: AGENT_META },
   'a copy without the ID': { NodeMeta: AGENT_META, SkipNodeUpdate: true },
+  'a copy that adds a service': { ...LIKE_A_SYNC, ...sentBy('api-client') },
+  'such a copy through an agent of Consul': LIKE_A_SYNC,
+  'such a copy with the index of its original': { ...LIKE_A_SYNC, ModifyIndex: 4711 },
   "a peer's agent": { ID, NodeMeta: AGENT_META, SkipNodeUpdate: true, PeerName: 'other' },
 }
 for (const [title, fields] of Object.entries(WITHOUT_AGENT)) {
@@ -164,6 +169,17 @@ for (const [title, fields] of Object.entries(WITHOUT_AGENT)) {
     assert.deepEqual(server.attempts, [])
   })
 }
+
+test('a copied serfHealth check gets a new grace period when the script makes it pass again', () => {
+  const original = new Server()
+  original.send(original.gossip('join', 'a'))
+  const server = new Server()
+  const copy = () => server.register('a', { Check: original.serfHealth('a')! })
+  copy()
+  assert.deepEqual(server.healthAt('a', 59_000, 60_000, 70_000), ['passing', 'critical', 'critical'])
+  copy()
+  assert.deepEqual(server.healthAt('a', 129_000, 130_000, 190_000), ['passing', 'critical', 'absent'])
+})
 
 test('a sync does not claim an external node of the same name', () => {
   const server = new Server()

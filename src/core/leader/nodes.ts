@@ -19,6 +19,7 @@ import type { Instant, Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
+import { senderOf } from '../../model/catalog/sender.ts'
 import { markKindOf } from '../../model/catalog/unsynced-check.ts'
 import { SYNC_TAG } from '../../model/cluster/sync-report.ts'
 import type { Command } from '../../model/command.ts'
@@ -82,9 +83,10 @@ export type NodesInput =
   | { kind: 'member'; event: MemberEventKind; member: SerfMember }
   /**
    * A commit has changed a node or its serfHealth check, or was a sync of the agent with the node ID `syncedBy`.
-   * With `instance`, it was a sync of that service ID, or the removal of its mark.
+   * With `instance`, it was a sync of that service ID, or the removal of its mark. Without `isFromAgent`, a script may
+   * have sent what looks like a sync.
    */
-  | { kind: 'commit'; name: string; syncedBy?: string; instance?: string | undefined }
+  | { kind: 'commit'; name: string; syncedBy?: string; isFromAgent?: boolean; instance?: string | undefined }
   | { kind: 'scanned'; names: readonly string[] }
   | { kind: 'written'; name: string }
   | { kind: 'failed'; name: string; error: string; isConflict: boolean }
@@ -96,7 +98,9 @@ export type NodesEffect =
   | { kind: 'scan' }
   | { kind: 'log'; level: 'debug' | 'info' | 'warn' | 'error'; message: string; fields: Record<string, string> }
 
-type Unknown = { kind: 'unknown'; since: Instant; syncedBy: string | undefined }
+/** What shows that a node has an agent. `isPassing` is what `isSeenAlive` says of it. */
+type NodeAgent = { name: string; syncedBy: string | undefined; isPassing: boolean }
+type Unknown = { kind: 'unknown'; since: Instant } & Omit<NodeAgent, 'name'>
 type State = { kind: 'member' } | { kind: 'left'; until: Instant } | Unknown
 
 interface Entry {
@@ -158,7 +162,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
         this.#onMember(input.event, input.member)
         break
       case 'commit':
-        this.#onCommit(input.name, input.syncedBy, input.instance)
+        this.#onCommit(input)
         break
       case 'scanned':
         for (const name of input.names) this.#onScanned(name)
@@ -225,7 +229,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
   }
 
   /** It only schedules, since nothing may be proposed while a commit is being published. */
-  #onCommit(name: string, syncedBy: string | undefined, instance: string | undefined): void {
+  #onCommit({ name, syncedBy, isFromAgent, instance }: NodesInput & { kind: 'commit' }): void {
     const members = this.#sources.named(name)
     if (members.length > 0) {
       const tag = members.find(({ status }) => status === 'alive')?.tags[SYNC_TAG]
@@ -233,7 +237,8 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
       if (instance !== undefined && tag !== undefined && this.#isLeading) this.#schedule(this.#entryOf(name), this.#now)
       const isGone = members.every(({ status }) => status !== 'alive')
       if (this.#isLeading && isGone) this.#onLateCommit(name, members, syncedBy !== undefined)
-    } else if (this.#isLeading || !this.#read((txn) => isSeenAlive(txn, name))) this.#classify(name, syncedBy)
+    } else if (this.#isLeading || !this.#read((txn) => isSeenAlive(txn, name)))
+      this.#classify(name, isFromAgent ? syncedBy : undefined)
     else {
       // The leader knows more than this follower's gossip. If this one is elected, the grace period begins then.
       const entry = this.#entries.get(fold(name))
@@ -279,7 +284,10 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
       return
     }
     const entry = known ?? this.#entryOf(name)
-    entry.state = { kind: 'unknown', since: before?.since ?? this.#now, syncedBy: agent.syncedBy }
+    // A script that keeps copying the node with its check gets a new grace period, as it would after a removal.
+    const isRevived = agent.isPassing && !before?.isPassing
+    const since = before === undefined || isRevived ? this.#now : before.since
+    entry.state = { kind: 'unknown', since, syncedBy: agent.syncedBy, isPassing: agent.isPassing }
     if (before !== undefined) return
     entry.name = agent.name
     entry.event = undefined
@@ -287,12 +295,12 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
   }
 
   /** A sync counts only until the check exists, so that an operator who deletes the check makes the node external. */
-  #agentOf(name: string, syncedBy: string | undefined): { name: string; syncedBy: string | undefined } | undefined {
+  #agentOf(name: string, syncedBy: string | undefined): NodeAgent | undefined {
     return this.#read((txn) => {
       const node = txn.get('nodes', nodeKey(name))
       if (node === undefined) return undefined
-      if (hasSerfHealth(txn, name)) return { name: node.Node, syncedBy: undefined }
-      return node.ID === syncedBy ? { name: node.Node, syncedBy } : undefined
+      if (hasSerfHealth(txn, name)) return { name: node.Node, syncedBy: undefined, isPassing: isSeenAlive(txn, name) }
+      return node.ID === syncedBy ? { name: node.Node, syncedBy, isPassing: false } : undefined
     })
   }
 
@@ -446,7 +454,14 @@ export function changedNodes({ command, changes }: Commit): NodesInput[] {
   const inputs: NodesInput[] = []
   if (command?.type === 'Register' && isAgentSync(command.body)) {
     const { Node, ID, Service, Checks } = command.body
-    inputs.push({ kind: 'commit', name: Node, syncedBy: ID, instance: Service?.ID ?? Checks?.[0]?.ServiceID })
+    const isFromAgent = senderOf(command.body) === 'own-agent'
+    inputs.push({
+      kind: 'commit',
+      name: Node,
+      syncedBy: ID,
+      isFromAgent,
+      instance: Service?.ID ?? Checks?.[0]?.ServiceID,
+    })
   } else if (command?.type === 'Deregister' && markKindOf(command.body.CheckID ?? '') !== undefined) {
     const mark = changes.find(({ table }) => table === 'checks')?.before as HealthCheck | undefined
     inputs.push({ kind: 'commit', name: command.body.Node, instance: mark?.ServiceID })

@@ -125,9 +125,9 @@ export function* unknownMembers(txn: ReadTxn, isKnown: (name: string) => boolean
 export type Verdict = 'wait' | 'failed' | 'reap'
 
 /**
- * Whether a registration is an agent's sync of one of its services or checks. Every agent, also Consul's, sends its
- * node ID and built-in metadata with it, and yet asks to leave the node alone. A tool that copies such a node wants the
- * node written, and one that adds a service to it sends neither.
+ * Whether a registration has the form of an agent's sync of one of its services or checks. Every agent, also Consul's,
+ * sends its node ID and built-in metadata with it, and yet asks to leave the node alone. A script may do the same, so
+ * only the sender (model/catalog/sender.ts) shows that a node has an agent.
  */
 export function isAgentSync({ ID, NodeMeta, SkipNodeUpdate, PeerName }: RegisterRequest): boolean {
   return Boolean(SkipNodeUpdate && ID) && !PeerName && NodeMeta?.[SEGMENT_META] !== undefined

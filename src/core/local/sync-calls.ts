@@ -4,6 +4,7 @@
 
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
 import type { Origin } from '../../model/catalog/origin.ts'
+import { sentBy } from '../../model/catalog/sender.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { isAclError } from '../../model/errors.ts'
 import type { Answers } from './answers.ts'
@@ -51,7 +52,7 @@ export function registration(settings: LocalSettings, Token: string, rows: Rows)
     NodeMeta: settings.meta,
     ...(settings.locality && { Locality: settings.locality }),
   }
-  return { method: 'Catalog.Register', args: { ...node, SkipNodeUpdate: true, Token, ...rows } }
+  return { method: 'Catalog.Register', args: { ...node, ...sentBy('own-agent'), SkipNodeUpdate: true, Token, ...rows } }
 }
 
 export type RowId = { ServiceID: string } | { CheckID: string }

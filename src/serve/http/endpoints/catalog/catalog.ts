@@ -9,6 +9,7 @@ import type {
   Node,
 } from '../../../../model/catalog/catalog.ts'
 import { requestOrigin } from '../../../../model/catalog/origin.ts'
+import { sentBy } from '../../../../model/catalog/sender.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
 import { atDepth, type Depth, inside, jsonObject, jsonTexts, sortedKeys } from '../../../../wire/json/json.ts'
 import { gatewayServiceJson } from '../../../../wire/json/mesh.ts'
@@ -53,7 +54,7 @@ export async function register(exchange: RpcExchange): Promise<HttpResponse> {
   const args = await decodeRegister(exchange)
   args.Datacenter ||= exchange.backend.self.datacenter
   args.Token = token(exchange)
-  await exchange.call('Catalog.Register', args)
+  await exchange.call('Catalog.Register', { ...args, ...sentBy('api-client') })
   return json(exchange, 'true')
 }
 
