@@ -157,29 +157,25 @@ test('a leader whose queue stands still serves renewals, and expires a stopped l
     relieve()
   }))
 
-test('a tenant that keeps reviving its own leases delays other expiries by a minute, and no session at all', () =>
+test("a tenant that keeps renewing late delays no other's lease, session or expiring key", () =>
   runIn(new Leases(), async (dc) => {
-    const ids = await dc.addService('other', OTHER, 60, '30s')
+    const ids = await dc.addService('other', OTHER, 100, '2s')
     const { leader } = await dc.roles()
     let isOver = false
-    const revive = async () => {
-      for (; !isOver; await dc.sleep(20_000)) {
-        for (const more of ['&status=critical&note=TTL+expired', '', '&status=critical&note=TTL+expired', ''])
-          await Promise.all(ids.map((id) => dc.renew(leader, OTHER, id, more)))
-      }
+    const renewLate = async () => {
+      for (; !isOver; await dc.sleep(2_200)) await Promise.all(ids.map((id) => dc.renew(leader, OTHER, id)))
     }
-    void revive()
-    const [stopped] = (await dc.addService('web', WEB, 1, '2s')) as [string]
-    const { ID } = await dc.json<{ ID: string }>('PUT /v1/session/create', {
-      TTL: '10s',
-      NodeChecks: [],
-      Node: 'tasks',
-    })
-    const startedAt = dc.world.now
-    await dc.sleep(20_500)
+    void renewLate()
+    await dc.sleep(5_000)
+    const [renewed, unrenewed] = (await dc.addService('web', WEB, 2, '3s')) as [string, string]
+    assert.equal(await dc.renew(leader, WEB, renewed), '200')
+    const session = { TTL: '10s', NodeChecks: [], Node: 'tasks' }
+    const { ID } = await dc.json<{ ID: string }>('PUT /v1/session/create', session)
+    await dc.json('PUT /v1/kv/expiring?expire-after=3s')
+    await dc.sleep(3_200)
+    assert.deepEqual(await dc.critical(), [renewed, unrenewed])
+    assert.match(await dc.send('GET /v1/kv/expiring'), /^404/)
+    await dc.sleep(17_000)
     assert.deepEqual(await dc.json(`GET /v1/session/info/${ID}`), [])
-    assert.ok(!(await dc.critical()).includes(stopped), 'the expiry is delayed')
-    await dc.sleep(startedAt + 2_000 + 60_600 - dc.world.now)
-    assert.ok((await dc.critical()).includes(stopped))
     isOver = true
   }))

@@ -9,6 +9,7 @@ import { type Random, seededRandom } from '../../src/base/random.ts'
 import { drain } from '../../src/base/slices.ts'
 import { NANOS_PER_MS } from '../../src/base/text/units.ts'
 import { allowAll } from '../../src/core/acl/authorizer.ts'
+import type { Renewer } from '../../src/core/agentless/backlogs.ts'
 import { CheckerCore, type CheckerEffect } from '../../src/core/agentless/checker.ts'
 import type { MonitorEffect, MonitorSettings } from '../../src/core/agentless/messages.ts'
 import { AgentlessMonitor } from '../../src/core/agentless/monitor.ts'
@@ -48,6 +49,8 @@ export interface Instance {
   deregisterAfterMs: number
   meta: Record<string, string>
   service?: string
+  /** The token of its renewals; by default, that of a cluster without ACLs. */
+  renewer?: Renewer
   /** Its probes end only with their timeout. */
   hangs?: boolean
   /** Further fields of the check's definition. */
@@ -248,17 +251,19 @@ export class AgentlessModel {
     const attempt = (): void => {
       if (!this.hasLeader) return settle('failed')
       if (this.check(instance) === undefined) return settle('unknown')
-      if (this.renewSteady(instance, status, allowAll, output)) return settle('renewed')
+      const renewer = instance.renewer ?? { authorizer: allowAll }
+      if (this.#monitor.renewSteady(this.now, checkKey(instance.name, 'c'), { status, output, renewer }))
+        return settle('renewed')
       const ticket = ++this.#serial
-      const outcome = this.#monitor.renew(this.now, checkKey(instance.name, 'c'), status, output, ticket)
+      const outcome = this.#monitor.renew(this.now, checkKey(instance.name, 'c'), { status, output, renewer }, ticket)
       if (outcome === 'later') this.#tickets.set(ticket, settle)
       else settle(outcome)
     }
     this.#later('leader', attempt)
   }
 
-  renewSteady({ name }: Instance, status = 'passing', authorizer = allowAll, output = ''): boolean {
-    return this.#monitor.renewSteady(this.now, checkKey(name, 'c'), status, output, authorizer)
+  renewSteady({ name }: Instance, status = 'passing', authorizer = allowAll): boolean {
+    return this.#monitor.renewSteady(this.now, checkKey(name, 'c'), { status, output: '', renewer: { authorizer } })
   }
 
   run(ms: number, eachStep?: () => void): void {

@@ -6,10 +6,10 @@
 
 import type { Millis } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
-import { Decaying } from '../../base/time/decaying.ts'
 import { type CheckStatus, type HealthCheck, hasTtlExpired, TTL_EXPIRED } from '../../model/catalog/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { checkOwner } from '../methods/catalog/acl.ts'
+import { accessorOf, Backlogs, type Renewer } from './backlogs.ts'
 import type { Change, MonitorContext, MonitorTime, Watched } from './messages.ts'
 import { type Origin, Reaper } from './reaper.ts'
 import { nextOutputAt, watch } from './watched.ts'
@@ -17,20 +17,14 @@ import type { Writes } from './writes.ts'
 
 const STATUSES = ['passing', 'warning', 'critical'] as const
 const RETRY_MS: Millis = 500
-/**
- * While over about 45 renewals a second arrive after their TTL, others are probably queued behind them at the client.
- * The renewal of an expired lease takes a write, so if those leases expired, the client might never catch up.
- */
-const LATE_HALF_LIFE_MS: Millis = 1_000
-const LATE_RENEWALS_MAX = 64
-/** The longest that such a backlog delays an expiry. */
-const BACKLOG_DELAY_MS_MAX: Millis = 60_000
 /** Timers per tick, which then takes about 1 ms. */
 const SLICE_TIMERS = 512
 
 export interface Lease extends Watched {
   /** The TTL counts from here. */
   startedAt: MonitorTime
+  /** The accessor ID of its last renewal, if this leader has served one. */
+  renewedBy: string | undefined
   /** The stored status, unless the lease has expired. It spares a renewal the cache misses of reading the row. */
   liveStatus: CheckStatus | undefined
   /** Its service, or else its node, as of that number of renames. */
@@ -39,14 +33,19 @@ export interface Lease extends Watched {
   ownerAsOf: number
 }
 
+export interface Renewal {
+  status: string
+  output: string
+  renewer: Renewer
+}
+
 export class Leases {
   readonly reaper: Reaper
   readonly #context: MonitorContext
   readonly #writes: Writes
   readonly #leases = new Map<string, Lease>()
   readonly #timers = new Deadlines<Lease>()
-  readonly #lateRenewals = new Decaying(LATE_HALF_LIFE_MS)
-  #backlogUntil: MonitorTime = Number.NEGATIVE_INFINITY
+  readonly #backlogs = new Backlogs()
   #renames = 0
 
   constructor(context: MonitorContext, writes: Writes) {
@@ -67,6 +66,7 @@ export class Leases {
     const lease: Lease = {
       ...watch(now, key, check, this.#context.settings),
       startedAt: now,
+      renewedBy: undefined,
       liveStatus: liveStatusOf(check),
       ownerKind: 'service',
       owner: '',
@@ -112,31 +112,25 @@ export class Leases {
    * Serves the usual renewal: one that is permitted and needs no write.
    * @returns false, without effect, for any other
    */
-  renewSteady(now: MonitorTime, key: string, status: string, output: string, authorizer: Authorizer): boolean {
+  renewSteady(now: MonitorTime, key: string, renewal: Renewal): boolean {
     const lease = this.#leases.get(key)
     if (lease === undefined) return false
-    if (lease.ownerAsOf !== this.#renames) {
-      const [kind, , name] = this.#context.state.read((txn) => checkOwner(txn, lease.check))
-      lease.ownerKind = kind
-      lease.owner = name
-      lease.ownerAsOf = this.#renames
-    }
-    return authorizer.allowed(lease.ownerKind, 'write', lease.owner) && this.extend(now, lease, status, output)
+    return this.#mayWrite(renewal.renewer.authorizer, lease) && this.extend(now, lease, renewal)
   }
 
   /** Serves a renewal that writes nothing. @returns false, without effect, for any other */
-  extend(now: MonitorTime, lease: Lease, status: string, output: string): boolean {
+  extend(now: MonitorTime, lease: Lease, { status, output, renewer }: Renewal): boolean {
     const isOutputDue = now >= lease.outputAt
     if (this.#mustWait(lease, status) || (isOutputDue && lease.check.Output !== output)) return false
     if (isOutputDue) lease.outputAt = nextOutputAt(now, lease.key, this.#context.settings)
-    this.#onRenewal(now, lease)
+    this.#onRenewal(now, lease, renewer)
     return true
   }
 
   /** @returns false if the renewal is answered later, by its ticket */
-  renew(now: MonitorTime, lease: Lease, status: string, output: string, ticket: number): boolean {
+  renew(now: MonitorTime, lease: Lease, { status, output, renewer }: Renewal, ticket: number): boolean {
     const { check, key } = lease
-    this.#onRenewal(now, lease)
+    this.#onRenewal(now, lease, renewer)
     if (this.#mustWait(lease, status)) {
       this.#writes.add(lease, { kind: 'status', status, output }, ticket)
       this.#schedule(lease)
@@ -160,7 +154,7 @@ export class Leases {
 
   tick(now: MonitorTime): void {
     this.reaper.assess(now, this.#leases.size)
-    const delayMs = now < this.#backlogUntil ? BACKLOG_DELAY_MS_MAX : 0
+    this.#backlogs.prune(now)
     for (let count = 0; count < SLICE_TIMERS && this.#writes.hasRoomForTimeout; count++) {
       const lease = this.#timers.due(now)
       if (lease === undefined) return
@@ -170,7 +164,7 @@ export class Leases {
         continue
       }
       this.#timers.set(lease, now + RETRY_MS)
-      if (this.#writes.isPending(lease.key) || now < this.#dueAt(lease) + delayMs) continue
+      if (this.#writes.isPending(lease.key) || this.#mayBeInBacklog(now, lease)) continue
       const { Output } = lease.check
       const output = Output === '' ? TTL_EXPIRED : `${TTL_EXPIRED} (last output before timeout follows): ${Output}`
       const change: Change = hasExpired ? { kind: 'status', status: 'critical', output } : { kind: 'deregister' }
@@ -178,19 +172,30 @@ export class Leases {
     }
   }
 
-  #onRenewal(now: MonitorTime, lease: Lease): void {
+  #onRenewal(now: MonitorTime, lease: Lease, renewer: Renewer): void {
+    const endsAt = lease.startedAt + lease.periodMs
     // A new leader does not know when an expired lease was last renewed.
     const isRevival = lease.liveStatus === undefined && !this.#writes.isPending(lease.key)
-    if (isRevival || now >= lease.startedAt + lease.periodMs) this.#onLateRenewal(now, lease)
+    if (isRevival || now >= endsAt)
+      this.#backlogs.onLateRenewal(now, { dueAt: Math.min(endsAt, now), ttlMs: lease.periodMs }, renewer)
     lease.startedAt = now
     lease.lastAt = now
+    lease.renewedBy = accessorOf(renewer)
   }
 
-  /** After its last late renewal, a client needs up to one TTL for those that were queued behind it. */
-  #onLateRenewal(now: MonitorTime, { periodMs }: Lease): void {
-    this.#lateRenewals.set(now, this.#lateRenewals.at(now) + 1)
-    if (this.#lateRenewals.at(now) <= LATE_RENEWALS_MAX) return
-    this.#backlogUntil = Math.max(this.#backlogUntil, now + Math.min(periodMs, BACKLOG_DELAY_MS_MAX))
+  #mayBeInBacklog(now: MonitorTime, lease: Lease): boolean {
+    const overdue = { dueAt: this.#dueAt(lease), ttlMs: lease.periodMs }
+    return this.#backlogs.mayHold(now, overdue, lease.renewedBy, (authorizer) => this.#mayWrite(authorizer, lease))
+  }
+
+  #mayWrite(authorizer: Authorizer, lease: Lease): boolean {
+    if (lease.ownerAsOf !== this.#renames) {
+      const [kind, , name] = this.#context.state.read((txn) => checkOwner(txn, lease.check))
+      lease.ownerKind = kind
+      lease.owner = name
+      lease.ownerAsOf = this.#renames
+    }
+    return authorizer.allowed(lease.ownerKind, 'write', lease.owner)
   }
 
   /** Whether a renewal with this status needs a write first. An expiry in flight would otherwise follow it. */

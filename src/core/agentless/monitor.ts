@@ -9,10 +9,10 @@ import { RUNNING_TICK_MS, RunningClock } from '../../base/time/running-clock.ts'
 import { NODE_PROBE_CHECK, type PollReply, type PollRequest } from '../../model/catalog/agentless.ts'
 import type { Node } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
-import type { Authorizer } from '../acl/authorizer.ts'
 import type { Tables } from '../store/engine/rows.ts'
 import { checkKey } from '../store/engine/tables.ts'
 import type { Change } from '../store/store.ts'
+import type { Renewal } from './leases.ts'
 import type { MonitorContext, MonitorEffect, MonitorSettings, MonitorTime } from './messages.ts'
 import { asksForProbe } from './node-probes.ts'
 import { Tenure } from './tenure.ts'
@@ -85,24 +85,24 @@ export class AgentlessMonitor implements Core<MonitorInput, MonitorEffect> {
   }
 
   /** @returns `later` if an `answer` with this ticket follows */
-  renew(now: Instant, key: string, status: string, output: string, ticket: number): 'renewed' | 'later' | 'no-ttl' {
+  renew(now: Instant, key: string, renewal: Renewal, ticket: number): 'renewed' | 'later' | 'no-ttl' {
     const time = this.time(now)
     const lease = this.#tenure?.lease(time, key)
     if (lease === undefined) return 'no-ttl'
-    return this.#tenure!.leases!.renew(time, lease, status, output, ticket) ? 'renewed' : 'later'
+    return this.#tenure!.leases!.renew(time, lease, renewal, ticket) ? 'renewed' : 'later'
   }
 
   /** See `Leases.extend`. */
-  extend(now: Instant, key: string, status: string, output: string): 'renewed' | 'needs-write' | 'no-ttl' {
+  extend(now: Instant, key: string, renewal: Renewal): 'renewed' | 'needs-write' | 'no-ttl' {
     const time = this.time(now)
     const lease = this.#tenure?.lease(time, key)
     if (lease === undefined) return 'no-ttl'
-    return this.#tenure!.leases!.extend(time, lease, status, output) ? 'renewed' : 'needs-write'
+    return this.#tenure!.leases!.extend(time, lease, renewal) ? 'renewed' : 'needs-write'
   }
 
   /** See `Leases.renewSteady`. */
-  renewSteady(now: Instant, key: string, status: string, output: string, authorizer: Authorizer): boolean {
-    return this.#tenure?.leases?.renewSteady(this.time(now), key, status, output, authorizer) ?? false
+  renewSteady(now: Instant, key: string, renewal: Renewal): boolean {
+    return this.#tenure?.leases?.renewSteady(this.time(now), key, renewal) ?? false
   }
 
   /** Call only while leading. */

@@ -1,6 +1,7 @@
 /** The RPC handlers of leases and external checks. They run on the leader, once its leadership is confirmed. */
-import type { Authorizer } from '../../../core/acl/authorizer.ts'
+import type { Renewer } from '../../../core/agentless/backlogs.ts'
 import { CHECKERS_MAX } from '../../../core/agentless/checkers.ts'
+import type { Renewal } from '../../../core/agentless/leases.ts'
 import { listMonitors, statusOf } from '../../../core/agentless/reports.ts'
 import { truncated } from '../../../core/local/checks.ts'
 import { authorizeRenewal, vetPoll } from '../../../core/methods/catalog/agentless.ts'
@@ -42,33 +43,34 @@ export function agentlessHandlers(
 ): AgentlessHandlers {
   const { store } = raft
 
-  async function authorizerOf({ Token = '' }: RenewRequest): Promise<Authorizer> {
+  async function renewerOf({ Token = '' }: RenewRequest): Promise<Renewer> {
     if (!config.agentless.leases) throw refused('leases are off: set proconsul.agentless.leases = true on all servers')
-    return (await resolveToken(Token)).authorizer
+    return await resolveToken(Token)
   }
 
   function renewOnce<T>(
     args: RenewRequest,
-    authorizer: Authorizer,
-    renew: (key: string, status: string, output: string) => T,
+    renewer: Renewer,
+    renew: (key: string, renewal: Renewal) => T,
   ): T | 'unknown' {
     const key = checkKey(args.Node, args.CheckID)
-    const check = store.read((txn) => authorizeRenewal(txn, key, args, authorizer))
-    return check === undefined ? 'unknown' : renew(key, args.Status, storedOutput(config, check, args))
+    const check = store.read((txn) => authorizeRenewal(txn, key, args, renewer.authorizer))
+    if (check === undefined) return 'unknown'
+    return renew(key, { status: args.Status, output: storedOutput(config, check, args), renewer })
   }
 
   return {
     async 'Agentless.Extend'(args): Promise<ExtendReply> {
-      return { Outcome: renewOnce(args, await authorizerOf(args), monitor.extend) }
+      return { Outcome: renewOnce(args, await renewerOf(args), monitor.extend) }
     },
 
     async 'Agentless.Renew'(args, context): Promise<RenewReply> {
-      const authorizer = await authorizerOf(args)
+      const renewer = await renewerOf(args)
       for (let tries = 0; tries < RENEWAL_TRIES; tries++) {
         // The monitor batches renewals, so their entries have no identity. A second copy finds its status already
         // stored.
         if (context?.writeId !== undefined) raft.exactlyOnce.requireCurrent(context.writeId)
-        const Outcome = await renewOnce(args, authorizer, monitor.renew)
+        const Outcome = await renewOnce(args, renewer, monitor.renew)
         if (Outcome !== 'retry') return { Outcome }
       }
       throw refused('the check keeps being rewritten by another client: renew it again')
@@ -108,20 +110,22 @@ export function immediateRenewals(
   monitor: RunningMonitor,
 ): ImmediateHandlers {
   /** These renewals pass no queue, so they start no lookup, and leave an invalid token to the handlers. */
-  function knownAuthorizer(secret: string): Authorizer | undefined {
+  function knownRenewer(secret: string): Renewer | undefined {
     if (resolveToken.lookupTurns?.(secret) !== undefined) return undefined
     try {
       const token = resolveToken(secret)
-      return token instanceof Promise ? undefined : token.authorizer
+      return token instanceof Promise ? undefined : token
     } catch {
       return undefined
     }
   }
 
   function renewSteady({ Token = '', Node, CheckID, Status, Output }: RenewRequest): RenewReply | undefined {
-    const authorizer = knownAuthorizer(Token)
-    if (authorizer === undefined || !replica.leaseHolds()) return undefined
-    return monitor.renewSteady(checkKey(Node, CheckID), Status, Output, authorizer) ? RENEWED : undefined
+    const renewer = knownRenewer(Token)
+    if (renewer === undefined || !replica.leaseHolds()) return undefined
+    return monitor.renewSteady(checkKey(Node, CheckID), { status: Status, output: Output, renewer })
+      ? RENEWED
+      : undefined
   }
   return { 'Agentless.Renew': renewSteady, 'Agentless.Extend': renewSteady }
 }

@@ -3,7 +3,7 @@
 import type { Disposables } from '../../../base/disposables.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { uuid } from '../../../base/random.ts'
-import type { Authorizer } from '../../../core/acl/authorizer.ts'
+import type { Renewal } from '../../../core/agentless/leases.ts'
 import type { MonitorEffect } from '../../../core/agentless/messages.ts'
 import { AgentlessMonitor } from '../../../core/agentless/monitor.ts'
 import type { ReportContext } from '../../../core/agentless/reports.ts'
@@ -42,10 +42,10 @@ export interface MonitoringServer {
 export interface RunningMonitor extends Duty {
   registering: NonNullable<Env['registering']>
   /** @returns `retry` if the check changed while the renewal waited for a write */
-  renew(key: string, status: string, output: string): 'renewed' | 'no-ttl' | Promise<'renewed' | 'retry'>
-  extend(key: string, status: string, output: string): 'renewed' | 'needs-write' | 'no-ttl'
+  renew(key: string, renewal: Renewal): 'renewed' | 'no-ttl' | Promise<'renewed' | 'retry'>
+  extend(key: string, renewal: Renewal): 'renewed' | 'needs-write' | 'no-ttl'
   /** @returns false, without effect, unless the renewal is permitted and needs no write */
-  renewSteady(key: string, status: string, output: string, authorizer: Authorizer): boolean
+  renewSteady(key: string, renewal: Renewal): boolean
   poll(request: PollRequest): PollReply
   reportContext(): ReportContext
   /** Undefined unless the monitor runs. */
@@ -125,22 +125,22 @@ export function openMonitor({ config, host, disposables }: MonitorDeps, componen
     registering(checks) {
       if (isInUse()) driven.send({ kind: 'registering', checks })
     },
-    renew(key, status, output) {
+    renew(key, renewal) {
       const { writes } = tenure()
       renewals.add(1)
       const ticket = ++lastTicket
-      const outcome = core.renew(host.now(), key, status, output, ticket)
+      const outcome = core.renew(host.now(), key, renewal, ticket)
       if (writes.isPending(key)) host.soon(driven.flush)
       return outcome === 'later' ? new Promise((resolve, reject) => waiting.set(ticket, { resolve, reject })) : outcome
     },
-    extend(key, status, output) {
+    extend(key, renewal) {
       tenure()
-      const outcome = core.extend(host.now(), key, status, output)
+      const outcome = core.extend(host.now(), key, renewal)
       if (outcome !== 'needs-write') renewals.add(1)
       return outcome
     },
-    renewSteady(key, status, output, authorizer) {
-      const isRenewed = core.renewSteady(host.now(), key, status, output, authorizer)
+    renewSteady(key, renewal) {
+      const isRenewed = core.renewSteady(host.now(), key, renewal)
       if (isRenewed) renewals.add(1)
       return isRenewed
     },
