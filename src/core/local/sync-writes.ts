@@ -215,7 +215,10 @@ export class SyncWrites {
     log('warn', `${failed} failed.`, { ...subject, error })
     if (cause === 'outage') {
       this.failure ??= error
-      state.needsFullSync ||= !NOT_APPLIED.has(code)
+      if (NOT_APPLIED.has(code)) return
+      state.needsFullSync = true
+      // It may also still be on its way. Any later write voids it, but a run that finds no difference makes none.
+      state.nodeDirty = true
     } else this.refusal ??= error
   }
 }

@@ -193,6 +193,33 @@ for (const [name, request] of Object.entries<RequestInput>({
   })
 }
 
+test('a write with an unknown outcome is followed by another, although the catalog shows no difference', () => {
+  const bench = new Harness().step({ kind: 'start' })
+  const register = (tag: string) =>
+    bench.request({ kind: 'register-service', registration: web({ service: service('web', { Tags: [tag] }) }) })
+  register('replica').settle()
+  register('primary').step({ kind: 'failed', id: bench.calls.shift()!.id, code: 'leadership-lost', message: 'lost' })
+  bench.read()
+  assert.match(register('replica').settle().read().join('\n'), /^call Catalog.Register/m)
+})
+
+test('an agent that may not write its node registers its services soon after the leader has added that', () => {
+  const bench = new Harness()
+  const settle = (hasNode: boolean) => {
+    for (let call = bench.calls.shift(); call !== undefined; call = bench.calls.shift()) {
+      const isDenied = call.method === 'Catalog.Register' && !(hasNode && 'Service' in call.args)
+      if (isDenied) bench.step({ kind: 'failed', id: call.id, code: 'permission-denied', message: 'Permission denied' })
+      else bench.respond(call)
+    }
+    return bench.catalog.services.has('web')
+  }
+  bench.request({ kind: 'register-service', registration: web({ token: 'web' }) }).step({ kind: 'start' })
+  assert.equal(settle(false), false)
+  bench.wake()
+  assert.deepEqual([settle(true), bench.now], [true, 500])
+  assert.ok(bench.local.wakeAt()! >= 60_000)
+})
+
 test("a check that the catalog holds under another spelling of the node's name is in sync", () => {
   const check = { ...NO_CHECK, Node: 'web-01', CheckID: 'disk' }
   assert.equal(sameCheck(check, { ...check, Node: 'Web-01' }, true), true)

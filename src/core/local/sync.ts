@@ -20,6 +20,11 @@ const LEADER_STAGGER_MS = 3_000
 const STARTING_MS = 10_000
 /** A readmitted node may be missing from discovery, so in a small cluster it hardly waits. */
 const STAGGER_MS_PER_NODE = 25
+/**
+ * An agent whose token may not write its node can register nothing until the leader has added that node. After a join,
+ * it repeats its denied writes after these delays.
+ */
+const NODE_WAITS_MS: readonly Millis[] = [500, 1_000, 2_000, 4_000]
 /** Cluster size above which random sync delays grow: each doubling of the cluster adds one to their multiplier. */
 const SCALE_NODES = 128
 
@@ -37,6 +42,8 @@ export class Sync {
   #nodes = 1
   /** Null once a full sync has succeeded. */
   #startedAt: Instant | null = null
+  /** What remains of `NODE_WAITS_MS`. */
+  #nodeWaitsMs: Millis[] = []
   #nextFull: Instant | null = null
   #soonFull: Instant | null = null
 
@@ -50,6 +57,7 @@ export class Sync {
     this.#phase = 'waiting'
     this.#deps.log('info', 'started state syncer')
     this.#startedAt = now
+    this.#nodeWaitsMs = [...NODE_WAITS_MS]
     this.#soonFull = now
   }
 
@@ -70,6 +78,7 @@ export class Sync {
   /** The catalog may have lost or changed this node, and a server that was cut off with it does not know that yet. */
   readmitted(now: Instant): void {
     this.#needsLeaderRead = true
+    this.#nodeWaitsMs = [...NODE_WAITS_MS]
     if (this.#phase === 'stopped') return
     const delayMs = this.#stagger(Math.min(LEADER_STAGGER_MS, this.#nodes * STAGGER_MS_PER_NODE))
     this.#soonFull = earliest(this.#soonFull, this.#isStarting(now) ? now : now + delayMs)
@@ -157,6 +166,7 @@ export class Sync {
     if (full && failure === null && this.#soonFull === null) this.#needsLeaderRead = false
     if (full && failure === null) this.#startedAt = null
     run.end()
+    if (full && failure === null) this.#awaitNode(now, run)
     if (failure === null) answers.serversResponded(now, true)
     // Only a full run removes unsynced checks: one that began before the report, or that ends it, is followed by one.
     const hadReport = reporter.cannotSync
@@ -170,6 +180,13 @@ export class Sync {
     log('error', full ? 'failed to sync remote state' : 'failed to sync changes', { error }, 'anti_entropy')
     const retry = now + RETRY_MS + this.#stagger(RETRY_MS)
     this.#nextFull = full ? retry : earliest(this.#nextFull, retry)
+  }
+
+  #awaitNode(now: Instant, { writes }: SyncRun): void {
+    const mayLackNode = writes.isAgentDenied && writes.unwritten.services.size > 0
+    if (!mayLackNode) this.#nodeWaitsMs = []
+    const waitMs = this.#nodeWaitsMs.shift()
+    if (waitMs !== undefined) this.#soonFull = earliest(this.#soonFull, now + waitMs)
   }
 
   #isStarting(now: Instant): boolean {
