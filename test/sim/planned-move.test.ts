@@ -9,6 +9,8 @@ const OLD = '192.0.2.1'
 const SPARES = ['192.0.2.101', '192.0.2.102', '192.0.2.103']
 /** A failure detection, a dial that times out and one `retry_interval`. */
 const FOLLOW_MS = 60_000
+/** A running agent first gives its servers the time to boot. */
+const BOOT_MS = 300_000
 
 class Move extends Clusters {
   /** The client agent that lists both clusters. */
@@ -47,7 +49,8 @@ class Move extends Clusters {
     await this.agent.start()
   }
 
-  async assertFollows(): Promise<void> {
+  async assertFollows(isRestarted = true): Promise<void> {
+    if (!isRestarted) await this.sleep(BOOT_MS)
     const since = this.world.now
     const id = await this.idOf(this.spares[0]!)
     await this.until('the agent has followed', async () => (await this.idOf(this.agent)) === id)
@@ -102,7 +105,7 @@ for (const isRestarted of [true, false]) {
         await dc.prepare(listed)
         await switchOff(dc, dc.servers[0]!)
         if (isRestarted) await dc.restartAgent()
-        await dc.assertFollows()
+        await dc.assertFollows(isRestarted)
       }))
 
   test(`${agent} follows the move when it also lists another stranded agent`, () =>
@@ -111,7 +114,7 @@ for (const isRestarted of [true, false]) {
       await dc.prepare([OLD, second.ip])
       dc.servers[0]!.powerOff()
       if (isRestarted) await dc.restartAgent()
-      await dc.assertFollows()
+      await dc.assertFollows(isRestarted)
     }))
 
   test(`${agent} stays while an old server runs, and the clusters stay apart when the old one returns`, () =>
@@ -128,7 +131,7 @@ for (const isRestarted of [true, false]) {
       }
       last.powerOff()
       if (isRestarted) await dc.restartAgent()
-      await dc.assertFollows()
+      await dc.assertFollows(isRestarted)
 
       for (const server of dc.servers) await server.start()
       if (isRestarted) await dc.restartAgent()
@@ -137,6 +140,16 @@ for (const isRestarted of [true, false]) {
       assert.deepEqual([await dc.read(last), await dc.read()], ['200 old', '200 new'])
     }))
 }
+
+test('a running client agent stays through a reboot of its server', () =>
+  runIn(new Move(1), async (dc) => {
+    await dc.prepare()
+    const [old] = dc.servers as [Machine]
+    old.powerOff()
+    await dc.sleep(BOOT_MS - FOLLOW_MS)
+    await old.start()
+    await dc.until('the old server', async () => (await dc.read()) === '200 old')
+  }))
 
 test('a restarted client agent prefers its own data to a third cluster at the old address', () =>
   runIn(new Move(1), async (dc) => {

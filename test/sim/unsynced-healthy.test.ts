@@ -5,7 +5,11 @@ import { ROOT } from './agents/datacenter.ts'
 import { type Cluster, inCluster, withHost } from './agents/unsynced-cluster.ts'
 
 const nodeCheck = (ttl: string) => ({ checks: [{ id: 'disk', name: 'disk', ttl, status: 'passing' }] })
-const SERVICE_CHECK = { id: 'other', name: 'other', service_id: 'web', ttl: '1h' }
+const withCheckToken = (token: string) => ({
+  service: { name: 'web', token: ROOT },
+  check: { id: 'other', name: 'other', service_id: 'web', ttl: '1h', token },
+})
+const UNKNOWN = '00000000-0000-4000-8000-000000001234'
 const RPC = { port: 8300 }
 
 /** As a tool does it that does not repeat `EnableTagOverride`. */
@@ -36,7 +40,7 @@ for (const agent of [ROOT, '']) {
     }))
 
   test(`nor does such a check of a service, ${agent ? 'with' : 'without'} an agent token`, () =>
-    withHost({ agent }, { service: { name: 'web', token: ROOT }, check: SERVICE_CHECK }, async (dc) => {
+    withHost({ agent }, withCheckToken(''), async (dc) => {
       await dc.becomes('web', true)
       await dc.atHost('PUT /v1/agent/check/fail/other')
       await dc.stays({ 'web?': true }, 15_000)
@@ -46,6 +50,26 @@ for (const agent of [ROOT, '']) {
       await Promise.all([dc.restartHost(), dc.stays({ 'web?': true }, 10_000)])
     }))
 }
+
+test("nor does a service's check with a token that has never existed", () =>
+  withHost({ agent: ROOT }, withCheckToken(UNKNOWN), async (dc) => {
+    await dc.atHost('PUT /v1/agent/check/fail/other')
+    await dc.becomes('web', true)
+    await dc.stays({ 'web?': true }, 10_000)
+  }))
+
+test('a check that has lost its permission keeps its dead instance out, also after a restart and a recovery', () =>
+  withHost({ agent: ROOT }, withCheckToken(UNKNOWN), async (dc) => {
+    const token = { SecretID: UNKNOWN, ServiceIdentities: [{ ServiceName: 'web' }] }
+    const { AccessorID } = await dc.json<{ AccessorID: string }>('PUT /v1/acl/token', token)
+    await dc.atHost('PUT /v1/agent/check/pass/other')
+    await dc.until('the check', async () => (await dc.send('GET /v1/health/checks/web')).includes('passing'))
+    await dc.json(`PUT /v1/acl/token/${AccessorID}`, {})
+    await Promise.all([dc.atHost('PUT /v1/agent/check/fail/other'), dc.becomes('web', false)])
+    await Promise.all([dc.restartHost(), dc.stays({ 'web?': false }, 10_000)])
+    await Promise.all([dc.atHost('PUT /v1/agent/check/pass/other'), dc.becomes('web', true)])
+    await Promise.all([dc.atHost('PUT /v1/agent/check/fail/other'), dc.becomes('web', false)])
+  }))
 
 test('a node check in the catalog counts, also if it fails after a restart during the cut', () =>
   withHost({ agent: ROOT, default: ROOT }, nodeCheck('30s'), async (dc) => {

@@ -18,7 +18,7 @@ import { ConnectionLost } from '../network/rpc/pool.ts'
 import { watchAlias } from './alias.ts'
 import { followCentral } from './central.ts'
 import { localFiles } from './files.ts'
-import type { UnsyncedRemovals } from './unsynced-removals.ts'
+import type { UnsyncedFile } from './unsynced-file.ts'
 
 export interface LocalDriverDeps {
   host: Host
@@ -27,7 +27,7 @@ export interface LocalDriverDeps {
   /** See `OwnName` in agent/network/gossip. */
   ownName: { readonly contested: Promise<void> | undefined }
   unsyncedTag: UnsyncedTag
-  unsyncedRemovals: Pick<UnsyncedRemovals, 'record'>
+  unsyncedFile: Pick<UnsyncedFile, 'update'>
   resolveToken: ResolveToken
   /** Aborted at shutdown, which ends all waits for changes. */
   stopping: AbortSignal
@@ -152,8 +152,9 @@ export class LocalDriver {
       case 'retagged':
         return
       case 'announce':
-        void this.#deps.unsyncedRemovals.record(effect.removals)
         return this.#deps.unsyncedTag.announce(effect.text)
+      case 'record':
+        return void this.#deps.unsyncedFile.update(effect.changes)
       case 'done':
         return void this.#finishWhenWritten(effect.ticket)
       case 'answer':

@@ -30,7 +30,7 @@ import { LocalDriver, type LocalDriverDeps } from './driver.ts'
 import { readLastRun, recordLastRun } from './last-run.ts'
 import { OwnDrains } from './own-drains.ts'
 import { openSidecarPorts } from './sidecar-ports.ts'
-import { openUnsyncedRemovals } from './unsynced-removals.ts'
+import { openUnsyncedFile } from './unsynced-file.ts'
 
 export interface RunningLocal {
   self: Pick<
@@ -74,7 +74,7 @@ export interface RunningLocal {
   flush(): Promise<void>
 }
 
-export interface LocalDeps extends Omit<LocalDriverDeps, 'unsyncedRemovals'> {
+export interface LocalDeps extends Omit<LocalDriverDeps, 'unsyncedFile'> {
   config: RuntimeConfig
   carryOver: CarryOver
   /** Consul version reported to the catalog. */
@@ -106,8 +106,8 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     },
   })
   host.metrics.gauge('agent.unsynced', () => Number(core.cannotSync))
-  const unsyncedRemovals = await openUnsyncedRemovals(disk, host.log)
-  const driver = new LocalDriver(core, { ...deps, unsyncedRemovals })
+  const unsyncedFile = await openUnsyncedFile(disk, host.log)
+  const driver = new LocalDriver(core, { ...deps, unsyncedFile })
   const { driven, central, files } = driver
   disposables.defer(files.close)
   disposables.defer(() => driver.stop())
@@ -141,8 +141,8 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const sidecarPorts = await openSidecarPorts(disk, host.log)
   // The persisted services are restored after the configured ones, but already hold their ports.
   const loaded = load(config, [...sidecarPorts.previous, ...persistedServices(restored)])
-  const removals = unsyncedRemovals.previous
-  driven.send({ kind: 'restore', date: host.date(), files: restored, ...lastRun, handover, removals })
+  const unsynced = unsyncedFile.previous
+  driven.send({ kind: 'restore', date: host.date(), files: restored, ...lastRun, handover, unsynced })
   driven.send({ kind: 'cluster-size', nodes: deps.members() })
   await loaded
   const hasResults = () => core.checks().length > 0 || core.conditionalTags().length > 0

@@ -250,6 +250,7 @@ export class ClusterChoice {
       isAtKnownAddress: lead === 'known-list' || lead === 'memory' || memory.knowsAny(other.servers),
       hasQuorum: other.servers.length >= memory.quorumFor(other.clusterId),
       hasWaited: now - (this.#stranded?.since ?? now) >= BOOT_MS,
+      hasSeenOwnServer: this.#hasSeenOwnServer,
     }
   }
 

@@ -15,6 +15,7 @@ const VALUES: { [Fact in keyof Encounter]: Encounter[Fact][] } = {
   isAtKnownAddress: BOTH,
   hasQuorum: BOTH,
   hasWaited: BOTH,
+  hasSeenOwnServer: BOTH,
 }
 
 const CHANGES = Object.entries(VALUES)

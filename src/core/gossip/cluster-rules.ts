@@ -38,6 +38,8 @@ export interface Encounter {
   hasQuorum: boolean
   /** The agent's servers have had the time to boot after a power failure. */
   hasWaited: boolean
+  /** Since the agent's start. */
+  hasSeenOwnServer: boolean
 }
 
 /** An agent moves because its operator wants it to, follows the successor of its cluster, or returns from one. */
@@ -45,6 +47,8 @@ export type Change = 'move' | 'follow' | 'return'
 
 const LIST = ['new-list', 'known-list'] as const
 const NOT_OWN_POOL = ['silent', 'none'] as const
+
+const RESTORED_RIVAL = { ownServers: 'gone', standing: 'rival', lead: 'known-list', hasSameData: true } as const
 
 const RULES: DecisionTable<Change, Encounter> = [
   ['return', { standing: 'former', lead: LIST, restOfList: NOT_OWN_POOL }],
@@ -62,8 +66,11 @@ const RULES: DecisionTable<Change, Encounter> = [
   // A smaller cluster there is probably one server that has lost its disk, and has booted before the others.
   ['follow', { ownServers: 'gone', standing: 'new', isAtKnownAddress: true, hasQuorum: true }],
   ['follow', { ownServers: 'gone', standing: 'new', isAtKnownAddress: true, hasWaited: true }],
-  // The operator has restored a backup into such a server, or into one at a spare address, and has stopped the others.
-  ['follow', { ownServers: 'gone', standing: 'rival', lead: 'known-list', hasSameData: true }],
+  // The operator has restored a backup into such a server, and has stopped the others.
+  ['follow', { ...RESTORED_RIVAL, restOfList: 'none' }],
+  // One at a spare address may be a standby, to which a reboot of the agent's servers must not hand it.
+  ['follow', { ...RESTORED_RIVAL, hasSeenOwnServer: false }],
+  ['follow', { ...RESTORED_RIVAL, hasWaited: true }],
 ]
 
 /** @returns undefined if the agent stays */

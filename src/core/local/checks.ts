@@ -17,7 +17,7 @@ import { wasDeclaredFailed } from './carry-over.ts'
 import type { CheckTimers } from './handover-format.ts'
 import type { LocalContext } from './messages.ts'
 import { type AttemptIds, Probes } from './probes.ts'
-import type { LocalState } from './state.ts'
+import type { CheckEntry, LocalState } from './state.ts'
 import { TtlTimers } from './ttl-timers.ts'
 
 /** Interval of the scan for critical services. Source: agent/config/default.go. */
@@ -61,6 +61,7 @@ export class Checks {
     // A new check is critical already, so its first failure would otherwise lack its reason for minutes.
     const isFirstFailure = entry.hasResult === undefined && status === 'critical' && Output === ''
     if (entry.hasResult === undefined) this.#state.changes += 1
+    if (Status === 'critical' && status === Status) this.#confirmFailure(entry)
     entry.hasResult = true
     if (Status === status && Output === stored) return
     entry.check = { ...entry.check, Status: status, Output: stored }
@@ -220,6 +221,17 @@ export class Checks {
   /** Number of TTL checks. */
   ttls(): number {
     return this.#ttlChecks.size
+  }
+
+  /**
+   * A first result, also of an alias's target, turns a critical status into a failure (verdicts.ts). If the servers
+   * have rejected that status, the next sync must now withdraw the instance.
+   */
+  #confirmFailure({ check, run, hasResult }: CheckEntry & { check: HealthCheck }): void {
+    if (!hasResult) this.aliases.changed(check.ServiceID)
+    const isLocalAlias = checkType(run) === 'alias' && run.AliasNode === ''
+    if ((!hasResult || isLocalAlias) && this.#state.rejected.checks.has(check.CheckID))
+      this.#state.touchCheck(check.CheckID)
   }
 
   #expire(now: Instant, id: string): void {

@@ -162,6 +162,8 @@ export function describeEffect(effect: Exclude<LocalEffect, { kind: 'store' }>):
       return `retagged ${effect.id}`
     case 'announce':
       return `announce ${effect.text}`
+    case 'record':
+      return `record ${JSON.stringify(effect.changes)}`
     case 'done':
       return `done ${effect.ticket}`
     case 'answer':

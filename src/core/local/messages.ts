@@ -42,6 +42,13 @@ export interface UnsyncedRemoval {
   token: string
 }
 
+/** What an agent could not find out again after a restart, since the catalog lacks it or its token may not read it. */
+export interface UnsyncedRecord {
+  removals: UnsyncedRemoval[]
+  /** See `LocalState.withdrawnChecks`. */
+  withdrawnChecks: string[]
+}
+
 /** This node's identity in the catalog, and the settings of the local core. */
 export interface LocalSettings {
   nodeId: string
@@ -176,7 +183,7 @@ export type LocalInput =
       /** When the previous process last ran, if that is known and was no outage. */
       stoppedAt?: WallMs | undefined
       handover?: LocalHandover | undefined
-      removals?: readonly UnsyncedRemoval[]
+      unsynced?: UnsyncedRecord
     }
   /** The listeners are open. Starts anti-entropy, the early attempts of the restored checks, and paused TTLs. */
   | { kind: 'start' }
@@ -246,8 +253,10 @@ export type LocalEffect =
   | { kind: 'unfollow-defaults'; id: string }
   /** A probe has changed a service's tags, which those who watch the service must learn. */
   | { kind: 'retagged'; id: string }
-  /** Set or remove the unsynced report, and keep its removals for the next `restore`. */
-  | { kind: 'announce'; text: string | undefined; removals: UnsyncedRemoval[] }
+  /** Set or remove the unsynced report. */
+  | { kind: 'announce'; text: string | undefined }
+  /** Replace these parts of the record for the next `restore`. */
+  | { kind: 'record'; changes: Partial<UnsyncedRecord> }
   /** The request took effect. Report `written` once its `store` effect has completed. */
   | { kind: 'done'; ticket: number }
   /** Respond to the caller. With a refusal, the request has been undone. */

@@ -10,7 +10,7 @@ import { isResumable } from './carry-over.ts'
 import { type Checks, catalogCheck } from './checks.ts'
 import type { ConditionalTags } from './conditional-tags.ts'
 import { applyHandover } from './handover.ts'
-import type { LocalContext, LocalInput } from './messages.ts'
+import type { LocalContext, LocalInput, UnsyncedRecord } from './messages.ts'
 import { readCheck, readDefaults, readService, readState } from './persisted.ts'
 import type { Registry } from './registry.ts'
 import type { LocalState } from './state.ts'
@@ -25,7 +25,7 @@ interface RestoreContext extends LocalContext {
 
 export function restoreFiles(
   context: RestoreContext,
-  { files, date, stoppedAt, handover, removals = [] }: LocalInput & { kind: 'restore' },
+  { files, date, stoppedAt, handover, unsynced }: LocalInput & { kind: 'restore' },
 ): void {
   const { state } = context
   for (const raw of files.services) restoreService(context, raw)
@@ -34,6 +34,11 @@ export function restoreFiles(
   for (const id of state.checks.keys()) if (isResumable(state.check(id)?.run)) state.restoredChecks.add(id)
   for (const raw of files.states) restoreState(context, raw, date, stoppedAt)
   if (handover !== undefined) applyHandover(context, handover)
+  if (unsynced !== undefined) restoreUnsynced(state, unsynced)
+}
+
+function restoreUnsynced(state: LocalState, { removals, withdrawnChecks }: UnsyncedRecord): void {
+  for (const id of withdrawnChecks) if (state.check(id) !== undefined) state.withdrawnChecks.add(id)
   for (const { id, name, token } of removals) {
     if (state.services.has(id) || state.serviceIdLike(id) !== undefined) continue
     state.setService(id, { service: { ...NO_SERVICE, ID: id, Service: name }, token, deleted: true })

@@ -93,6 +93,8 @@ export class LocalState {
   readonly listed = new Listed()
   /** IDs of the services that the agent took out of the catalog because it could not report their failure. */
   readonly withdrawn = new Set<string>()
+  /** IDs of the checks that left the catalog with their service while the agent kept them, and so are known to have had permission. */
+  readonly withdrawnChecks = new Set<string>()
   /** IDs of the services that have lost a check to another owner since the last sync. */
   readonly formerOwners = new Set<string>()
   /** IDs of the services with `EnableTagOverride` whose own tags are newer than the catalog's. */
@@ -226,6 +228,7 @@ export class LocalState {
   dropCheck(id: string): void {
     this.#unlink(id)
     this.#drop('checks', id)
+    this.withdrawnChecks.delete(id)
   }
 
   #touch(table: keyof Ids, id: string): void {

@@ -101,11 +101,10 @@ export class InstanceSync {
     if (service !== undefined && mayBeListed) yield* this.#send({ ...batch, hasService: false })
   }
 
-  /** As in Consul, the instance is then listed without these checks. That does not hold for a deleted token. */
-  #hasNeverHadPermission({ checks }: Batch, { code }: Failure): boolean {
+  /** As in Consul, the instance is then listed without these checks. */
+  #hasNeverHadPermission({ checks }: Batch, { cause }: Failure): boolean {
     const { state } = this.#writes.deps
-    if (code !== 'permission-denied' || checks.length === 0 || state.withdrawn.has(this.#plan.id)) return false
-    return checks.every(({ row }) => !checkCounts(state, row.CheckID))
+    return cause === 'denied' && checks.length > 0 && checks.every(({ row }) => !checkCounts(state, row.CheckID))
   }
 
   /** Splits a refused batch, to find the request that is at fault. */

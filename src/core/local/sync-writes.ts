@@ -150,6 +150,7 @@ export class SyncWrites {
     const own = entry && registrationToken(entry, settings.tokens)
     const isUnknown = entry !== undefined && ('service' in entry ? entry.service : entry.check) === null
     const origin = entry?.removal ?? originOf(isUnknown ? 'unknown-to-agent' : 'replaced')
+    if ('ServiceID' in row) this.#rememberChecksOf(row.ServiceID)
     let failure = yield* write(settings, deregistration(settings, token, row, origin))
     this.isAgentDenied ||= failure?.cause === 'denied'
     if (failure?.cause === 'denied' && own && own !== token)
@@ -173,6 +174,16 @@ export class SyncWrites {
 
   postpone(ids: Record<keyof Ids, Iterable<string>>): void {
     for (const table of TABLES) for (const id of ids[table]) this.postponed[table].add(id)
+  }
+
+  /** Call before a service is deregistered. The checks that the agent still has would seem never to have been listed. */
+  #rememberChecksOf(serviceId: string): void {
+    const { state, emit } = this.deps
+    const { withdrawnChecks } = state
+    const sizeBefore = withdrawnChecks.size
+    const kept = state.listed.checksOf(serviceId).flatMap(({ CheckID }) => state.checkIdLike(CheckID) ?? [])
+    for (const id of kept) withdrawnChecks.add(id)
+    if (withdrawnChecks.size > sizeBefore) emit({ kind: 'record', changes: { withdrawnChecks: [...withdrawnChecks] } })
   }
 
   /**

@@ -146,7 +146,7 @@ function broadcasts(hasFailure: boolean, forMs: number): number {
   const state = new LocalState()
   if (hasFailure) state.setService('web', { service: service('web'), token: '', deleted: true })
   const settings = { unsyncedTag: { ...unsyncedTag, members: () => ({ alive: 10_000, unsynced }) } } as LocalSettings
-  const emit = () => void sentAt.push(now)
+  const emit = ({ kind }: { kind: string }) => void (kind === 'announce' && sentAt.push(now))
   const deps = { settings, state, answers: { outageAt: () => 0 }, emit, log() {}, persist() {}, forget() {} }
   const random = seededRandom(1)
   const agents = Array.from({ length: 10_000 }, () => new UnsyncedReporter(deps, random))

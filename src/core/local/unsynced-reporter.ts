@@ -198,7 +198,8 @@ export class UnsyncedReporter {
 
   #announce(text: string | undefined): void {
     this.#announced = text
-    this.#deps.emit({ kind: 'announce', text, removals: text === undefined ? [] : this.#removals() })
+    this.#deps.emit({ kind: 'record', changes: { removals: text === undefined ? [] : this.#removals() } })
+    this.#deps.emit({ kind: 'announce', text })
   }
 
   #removals(): UnsyncedRemoval[] {

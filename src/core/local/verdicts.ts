@@ -59,7 +59,8 @@ export class Verdicts {
  */
 export function checkCounts(state: LocalState, id: string): boolean {
   const entry = state.check(id)
-  if (entry === undefined || id === NODE_MAINTENANCE || state.listed.check(id) !== undefined) return true
+  const hasBeenListed = state.listed.check(id) !== undefined || state.withdrawnChecks.has(id)
+  if (entry === undefined || id === NODE_MAINTENANCE || hasBeenListed) return true
   const service = state.services.get(entry.check.ServiceID)
   if (service === undefined) return false
   return !entry.configured || (service.definition !== undefined && service.token === entry.token)

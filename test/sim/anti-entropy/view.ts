@@ -5,6 +5,8 @@ import type { HealthCheck } from '../../../src/model/catalog/health.ts'
 export const STATUSES = ['passing', 'warning', 'critical'] as const
 
 export interface View {
+  /** The service ID of each check. */
+  owners: Map<string, string>
   /** The JSON of each row, by its kind and exact ID. */
   rows: Map<string, string>
   /** The index in `STATUSES` of each instance's worst check, including the node's. */
@@ -26,7 +28,8 @@ function textOf(row: object): string {
 }
 
 export function viewOf(meta: object, services: readonly NodeService[], checks: readonly HealthCheck[]): View {
-  const view: View = { rows: new Map([['node', textOf(meta)]]), health: new Map() }
+  const owners = new Map(checks.map(({ CheckID, ServiceID }) => [CheckID, ServiceID]))
+  const view: View = { rows: new Map([['node', textOf(meta)]]), health: new Map(), owners }
   for (const check of checks) view.rows.set(`check ${check.CheckID}`, textOf(check))
   for (const service of services) {
     view.rows.set(`service ${service.ID}`, textOf(service))

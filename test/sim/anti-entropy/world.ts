@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { seededRandom } from '../../../src/base/random.ts'
 import { describeEffect, PLAIN, type RequestInput } from '../../../src/core/local/local.testing.ts'
 import { Local, type LocalCall, type LocalEffect, type LocalInput } from '../../../src/core/local/local.ts'
+import type { HealthCheck } from '../../../src/model/catalog/health.ts'
 import { INVALID_ADDRESS, PERMANENT_TOKEN, Requests } from './requests.ts'
 import { AGENT_TOKEN, OVERSIZED, Servers } from './servers.ts'
 import { differences, STATUSES, type View, viewOf } from './view.ts'
@@ -43,6 +44,8 @@ export class World {
   readonly #disk: number[] = []
   /** What the agent has held since it was last at rest. */
   #history: View[] = []
+  /** The agent's present checks that the catalog has had, with their service IDs. */
+  #everListed = new Map<string, string>()
   #listed = this.#servers.view()
   #hadOutage = false
   #isCalm = true
@@ -169,8 +172,11 @@ export class World {
     const services = local.services().map(({ service }) => service)
     const checks = local.checks().map(({ check }) => check)
     const view = viewOf(local.meta(), services, checks)
+    const known = [this.#everListed, this.#listed.owners]
+    this.#everListed = new Map([...view.owners].filter(([id, owner]) => known.some((each) => each.get(id) === owner)))
     // A check that is about to be refused counts for nothing.
-    const valid = checks.filter(({ Notes }) => !isInvalid(Notes))
+    const counting = local.checks().filter((one) => !isInvalid(one.check.Notes) && !this.#isExcused(one))
+    const valid = counting.map(({ check }) => check)
     if (valid.length < checks.length) view.health = viewOf({}, services, valid).health
     if (differences(view, this.#history.at(-1) ?? view).length > 0) {
       const statuses = checks.map(
@@ -180,6 +186,15 @@ export class World {
     }
     this.#history.push(view)
     for (const effect of local.take()) this.#perform(effect)
+  }
+
+  /** A check whose token is deleted takes its instance out only if it has failed, and has been in the catalog. */
+  #isExcused({ check, token }: { check: HealthCheck; token: string }): boolean {
+    if (!this.#servers.deletedTokens.has(token || this.#defaultToken)) return false
+    // An alias repeats the output of the check that it follows.
+    const lacksResult = check.Type !== 'maintenance' && /^$|failing: $/.test(check.Output)
+    const isFromFile = !this.#files.has(`checks ${check.CheckID}`)
+    return lacksResult || (isFromFile && this.#everListed.get(check.CheckID) !== check.ServiceID)
   }
 
   #perform(effect: LocalEffect): void {
