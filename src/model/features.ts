@@ -77,6 +77,8 @@ export const FEATURES = {
   'strict-tags': { title: 'strict tags in prepared queries', level: 12 },
   /** Never refused: an agent sends each renewal alone instead (agent/network/rpc/renewal-batches.ts). */
   'renewal-batches': { title: 'batches of lease renewals', level: 12 },
+  /** Never refused: an agent removes its unsynced checks itself instead (core/local/unsynced-reporter.ts). */
+  'unsynced-reports': { title: 'unsynced reports', level: 12 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

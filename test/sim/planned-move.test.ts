@@ -9,8 +9,6 @@ const OLD = '192.0.2.1'
 const SPARES = ['192.0.2.101', '192.0.2.102', '192.0.2.103']
 /** A failure detection, a dial that times out and one `retry_interval`. */
 const FOLLOW_MS = 60_000
-/** A running agent first gives its servers the time to boot. */
-const BOOT_MS = 300_000
 
 class Move extends Clusters {
   /** The client agent that lists both clusters. */
@@ -49,8 +47,7 @@ class Move extends Clusters {
     await this.agent.start()
   }
 
-  async assertFollows(isRestarted = true): Promise<void> {
-    if (!isRestarted) await this.sleep(BOOT_MS)
+  async assertFollows(): Promise<void> {
     const since = this.world.now
     const id = await this.idOf(this.spares[0]!)
     await this.until('the agent has followed', async () => (await this.idOf(this.agent)) === id)
@@ -95,58 +92,54 @@ const ENDINGS: Record<string, Ending> = {
   },
 }
 
-for (const isRestarted of [true, false]) {
-  const agent = `a ${isRestarted ? 'restarted' : 'running'} client agent`
-
-  for (const [fate, { listed, switchOff }] of Object.entries(ENDINGS))
-    test(`${agent} follows the move when the old address ${fate}`, () =>
-      runIn(new Move(1), async (dc) => {
-        dc.network.names.set('old.example', [OLD])
-        await dc.prepare(listed)
-        await switchOff(dc, dc.servers[0]!)
-        if (isRestarted) await dc.restartAgent()
-        await dc.assertFollows(isRestarted)
-      }))
-
-  test(`${agent} follows the move when it also lists another stranded agent`, () =>
+for (const [fate, { listed, switchOff }] of Object.entries(ENDINGS))
+  test(`a restarted client agent follows the move when the old address ${fate}`, () =>
     runIn(new Move(1), async (dc) => {
-      const second = await dc.start('second', {})
-      await dc.prepare([OLD, second.ip])
-      dc.servers[0]!.powerOff()
-      if (isRestarted) await dc.restartAgent()
-      await dc.assertFollows(isRestarted)
+      dc.network.names.set('old.example', [OLD])
+      await dc.prepare(listed)
+      await switchOff(dc, dc.servers[0]!)
+      await dc.restartAgent()
+      await dc.assertFollows()
     }))
 
-  test(`${agent} stays while an old server runs, and the clusters stay apart when the old one returns`, () =>
-    runIn(new Move(3), async (dc) => {
-      await dc.prepare()
-      const [last, ...others] = dc.servers as [Machine, ...Machine[]]
-      const [spare] = dc.spares as [Machine]
-      for (const stopped of [[], others]) {
-        for (const server of stopped) server.powerOff()
-        if (isRestarted) await dc.restartAgent()
-        await dc.sleep(FOLLOW_MS)
-        assert.equal(await dc.idOf(dc.agent), await dc.idOf(last))
-        assert.equal(await dc.alive(spare), 'new1 new2 new3')
-      }
-      last.powerOff()
-      if (isRestarted) await dc.restartAgent()
-      await dc.assertFollows(isRestarted)
+test(`a restarted client agent follows the move when it also lists another stranded agent`, () =>
+  runIn(new Move(1), async (dc) => {
+    const second = await dc.start('second', {})
+    await dc.prepare([OLD, second.ip])
+    dc.servers[0]!.powerOff()
+    await dc.restartAgent()
+    await dc.assertFollows()
+  }))
 
-      for (const server of dc.servers) await server.start()
-      if (isRestarted) await dc.restartAgent()
+test(`a restarted client agent stays while an old server runs, and the clusters stay apart when the old one returns`, () =>
+  runIn(new Move(3), async (dc) => {
+    await dc.prepare()
+    const [last, ...others] = dc.servers as [Machine, ...Machine[]]
+    const [spare] = dc.spares as [Machine]
+    for (const stopped of [[], others]) {
+      for (const server of stopped) server.powerOff()
+      await dc.restartAgent()
       await dc.sleep(FOLLOW_MS)
-      assert.deepEqual([await dc.alive(last), await dc.alive(spare)], ['s1 s2 s3', 'client new1 new2 new3'])
-      assert.deepEqual([await dc.read(last), await dc.read()], ['200 old', '200 new'])
-    }))
-}
+      assert.equal(await dc.idOf(dc.agent), await dc.idOf(last))
+      assert.equal(await dc.alive(spare), 'new1 new2 new3')
+    }
+    last.powerOff()
+    await dc.restartAgent()
+    await dc.assertFollows()
 
-test('a running client agent stays through a reboot of its server', () =>
+    for (const server of dc.servers) await server.start()
+    await dc.restartAgent()
+    await dc.sleep(FOLLOW_MS)
+    assert.deepEqual([await dc.alive(last), await dc.alive(spare)], ['s1 s2 s3', 'client new1 new2 new3'])
+    assert.deepEqual([await dc.read(last), await dc.read()], ['200 old', '200 new'])
+  }))
+
+test('a running client agent stays through an outage of its server', () =>
   runIn(new Move(1), async (dc) => {
     await dc.prepare()
     const [old] = dc.servers as [Machine]
     old.powerOff()
-    await dc.sleep(BOOT_MS - FOLLOW_MS)
+    await dc.sleep(600_000)
     await old.start()
     await dc.until('the old server', async () => (await dc.read()) === '200 old')
   }))

@@ -143,6 +143,51 @@ for (const mayRead of [true, false]) {
     }))
 }
 
+for (const readsAll of [true, false]) {
+  test(`a row that is added after the last sync ${readsAll ? 'leaves' : 'stays'} in a cut, as in a sync`, () =>
+    withHost({}, {}, async (dc) => {
+      const services = readsAll ? 'service_prefix ""' : 'service "new"'
+      const agent = await dc.createToken(`node "host" { policy = "write" }\n${services} { policy = "read" }`)
+      await dc.atHost('PUT /v1/agent/token/agent', { Token: agent.SecretID })
+      await dc.sleep(1000)
+      await writeToCatalog(dc, 'external')
+      dc.cut([dc.host], dc.servers, RPC)
+      await dc.report()
+      await dc.sleep(3000)
+      await dc.stays({ 'external?': !readsAll }, 3000)
+    }))
+}
+
+test('a node check that the operator has removed from the catalog does not count, although the agent cannot see that', () =>
+  withHost({}, {}, async (dc) => {
+    const tokens = []
+    for (const Name of ['kept', 'retired']) {
+      tokens.push(await dc.createToken('node "host" { policy = "write" }'))
+      const check = { Name, TTL: '1h', Status: 'passing' }
+      await dc.send('PUT /v1/agent/check/register', check, { at: dc.host, token: tokens.at(-1)!.SecretID })
+    }
+    await dc.register('web')
+    await dc.json(`DELETE /v1/acl/token/${tokens[1]!.AccessorID}`)
+    await dc.json('PUT /v1/catalog/deregister', { Node: 'host', CheckID: 'retired' })
+    await dc.atHost('PUT /v1/agent/check/fail/retired')
+    await dc.stays({ 'web?': true }, 25_000, 500)
+  }))
+
+test('a node check whose token was deleted still counts after a restart of an agent that cannot see it', () =>
+  withHost({}, {}, async (dc) => {
+    const token = await dc.createToken('node "host" { policy = "write" }')
+    const check = { Name: 'disk', TTL: '1h', Status: 'passing' }
+    await dc.send('PUT /v1/agent/check/register', check, { at: dc.host, token: token.SecretID })
+    await dc.register('web')
+    await dc.atHost('PUT /v1/agent/check/pass/disk')
+    await dc.json(`DELETE /v1/acl/token/${token.AccessorID}`)
+    await dc.atHost('PUT /v1/agent/check/pass/web')
+    await dc.restartHost()
+    await dc.sleep(2000)
+    await dc.synced()
+    await Promise.all([dc.atHost('PUT /v1/agent/check/fail/disk'), dc.becomes('web', false)])
+  }))
+
 test('a healthy instance whose token was deleted outlasts a restart of an agent that may not read it', () =>
   withHost({}, {}, async (dc) => {
     const agent = await dc.createToken('node "host" { policy = "write" }')

@@ -136,10 +136,30 @@ test('an unsynced check stays when later failures leave no room for it in the re
     await dc.register('api')
     await Promise.all(others.map((name) => dc.register(name)))
     dc.cut([dc.host], dc.servers)
-    await Promise.all([dc.atHost('PUT /v1/agent/check/fail/api'), dc.becomes('api', false)])
-    await Promise.all(others.map((name) => dc.atHost(`PUT /v1/agent/service/deregister/${name}`)))
+    await Promise.all([dc.atHost('PUT /v1/agent/service/deregister/api'), dc.becomes('api', false)])
+    await Promise.all(others.map((name) => dc.atHost(`PUT /v1/agent/check/fail/${name}`)))
     await Promise.all([dc.register('db', ['replica']), dc.becomes('primary.db', false)])
     await dc.stays({ 'api?': false, 'db?': false, 'web?': true }, 5_000)
+  }))
+
+test('a former primary among many instances stays out after a restart', () =>
+  inCluster(async (dc) => {
+    const others = Array.from({ length: 200 }, (_, at) => `other-${at}`)
+    await Promise.all(others.map((name) => dc.register(name)))
+    dc.cut([dc.host], dc.servers, { port: 8300 })
+    await Promise.all(others.map((name) => dc.atHost(`PUT /v1/agent/check/pass/${name}`)))
+    await Promise.all([dc.atHost('PUT /v1/agent/check/pass/db'), dc.atHost('PUT /v1/agent/check/pass/web')])
+    await Promise.all([dc.register('db', ['replica']), dc.becomes('primary.db', false)])
+    await Promise.all([dc.restartHost(), dc.stays({ 'db?': false, 'web?': true }, 10_000, 500)])
+  }))
+
+test('deregistrations leave room in the report for a later failure', () =>
+  inCluster(async (dc) => {
+    const others = Array.from({ length: 70 }, (_, at) => `other-${at}`)
+    await Promise.all(others.map((name) => dc.register(name)))
+    dc.cut([dc.host], dc.servers, { port: 8300 })
+    await Promise.all(others.map((name) => dc.atHost(`PUT /v1/agent/service/deregister/${name}`)))
+    await Promise.all([dc.atHost('PUT /v1/agent/check/fail/web'), dc.becomes('web', false)])
   }))
 
 test('no report is lost, although most members are servers that the agent cannot reach', () =>

@@ -7,6 +7,7 @@ import type { Local, LocalCall, LocalEffect, LocalInput } from '../../core/local
 import { type Driven, drive } from '../../host/drive.ts'
 import { guardedCore } from '../../host/guards.ts'
 import type { Disk, Host } from '../../host/host.ts'
+import { isAuthenticated } from '../../model/acl/acl.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { ConsulError, type ErrorCode, isAclError, kindFromText, kindOf, refused } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
@@ -45,6 +46,7 @@ export class LocalDriver {
   readonly files: ReturnType<typeof localFiles>
   readonly #core: Local
   readonly #deps: LocalDriverDeps
+  #resolvedAgentToken: string | undefined
   readonly #onException: (error: unknown) => void
   readonly #pending = new Map<number, { resolve(): void; reject(error: Error): void }>()
   readonly #probes = new Map<number, AbortController>()
@@ -175,7 +177,10 @@ export class LocalDriver {
     const send = () => dispatch.call(method, args)
     const sent = ownName.contested?.then(send) ?? send()
     sent.then(
-      (reply) => this.#sendAndNotify({ kind: 'reply', id, reply }),
+      (reply) => {
+        if (method === 'Catalog.NodeServiceList') void this.#resolveAgentToken(args.Token ?? '')
+        this.#sendAndNotify({ kind: 'reply', id, reply })
+      },
       async (error: unknown) => {
         const code = codeOf(error)
         if (isAclError(code)) host.metrics.counter(`acl.blocked.${operationName(method, args)}`).add(1)
@@ -183,6 +188,20 @@ export class LocalDriver {
         this.driven.send({ kind: 'failed', id, code, errorKind: kindOf(error), message: messageOf(error), accessor })
       },
     )
+  }
+
+  /** Once for each token, when the servers have just responded. */
+  async #resolveAgentToken(secret: string): Promise<void> {
+    if (!isAuthenticated(secret) || secret === this.#resolvedAgentToken) return
+    this.#resolvedAgentToken = secret
+    try {
+      const { authorizer } = await this.#deps.resolveToken(secret)
+      const readsAllServices = authorizer.allowed('service', 'read-all', '')
+      if (secret === this.#resolvedAgentToken) this.driven.send({ kind: 'agent-token-resolved', readsAllServices })
+    } catch {
+      // The next full sync tries again.
+      this.#resolvedAgentToken = undefined
+    }
   }
 
   async #probe(attempt: number, probe: Probe): Promise<void> {

@@ -98,6 +98,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const core = new Local({
     ...localOptions(deps),
     unsyncedTag: deps.unsyncedTag,
+    serversReadReports: () => features.refusal({ feature: 'unsynced-reports' }) === undefined,
     refusal(service) {
       const use = serviceUse(service)
       const reason = use && features.refusal(use)

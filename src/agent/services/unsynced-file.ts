@@ -7,7 +7,7 @@ import type { Disk } from '../../host/host.ts'
 import { recordWriter } from './record-file.ts'
 
 const FILE = 'unsynced.json'
-const EMPTY: UnsyncedRecord = { removals: [], withdrawnChecks: [] }
+const EMPTY: UnsyncedRecord = { removals: [], lostRoles: [], withdrawnChecks: [] }
 
 export interface UnsyncedFile {
   /** As the last process has left it. */
@@ -36,5 +36,9 @@ function decode(bytes: Uint8Array | undefined): UnsyncedRecord {
   const removals = readObjects(file?.removals)
     .map(({ id, name, token }) => ({ id: readString(id), name: readString(name), token: readString(token) }))
     .filter(({ id }) => id !== '')
-  return { removals, withdrawnChecks: readStrings(file?.withdrawnChecks) ?? [] }
+  const lostRoles = readObjects(file?.lostRoles).map(({ id, tags }) => ({
+    id: readString(id),
+    tags: readStrings(tags) ?? [],
+  }))
+  return { removals, lostRoles, withdrawnChecks: readStrings(file?.withdrawnChecks) ?? [] }
 }

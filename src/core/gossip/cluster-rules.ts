@@ -68,9 +68,8 @@ const RULES: DecisionTable<Change, Encounter> = [
   ['follow', { ownServers: 'gone', standing: 'new', isAtKnownAddress: true, hasWaited: true }],
   // The operator has restored a backup into such a server, and has stopped the others.
   ['follow', { ...RESTORED_RIVAL, restOfList: 'none' }],
-  // One at a spare address may be a standby, to which a reboot of the agent's servers must not hand it.
+  // One at a spare address may be a standby, to which an outage or a partition must not hand a running agent.
   ['follow', { ...RESTORED_RIVAL, hasSeenOwnServer: false }],
-  ['follow', { ...RESTORED_RIVAL, hasWaited: true }],
 ]
 
 /** @returns undefined if the agent stays */

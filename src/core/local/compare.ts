@@ -4,7 +4,7 @@ import type { NodeService } from '../../model/catalog/catalog.ts'
 import { NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
 import { drainIdOf } from '../../model/catalog/drain-check.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
-import { LOST_TAG, unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
+import { unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import { SERVICE_RESTORED } from '../../model/cluster/diagnostics.ts'
 import type { Checks } from './checks.ts'
 import type { LocalContext } from './messages.ts'
@@ -60,14 +60,6 @@ export function recoverExposedPorts(state: LocalState, found: readonly HealthChe
     if (!ExposedPort || !entry?.configured || entry.check.ExposedPort === ExposedPort) continue
     entry.check = { ...entry.check, ExposedPort }
     state.redefined = true
-  }
-}
-
-/** A configured service has no file, so after a restart only its unsynced check shows that its own tags are newer. */
-export function recoverRetagged(state: LocalState, found: readonly HealthCheck[]): void {
-  for (const { CheckID, ServiceID, Output } of found) {
-    const hasLostRole = unsyncedKindOf(CheckID) !== undefined && Output.startsWith(LOST_TAG)
-    if (hasLostRole && state.services.get(ServiceID)?.definition !== undefined) state.retagged.add(ServiceID)
   }
 }
 

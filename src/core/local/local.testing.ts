@@ -18,6 +18,7 @@ import {
   type LocalSettings,
   type SyncMethod,
 } from './local.ts'
+import type { UnsyncedRecord } from './messages.ts'
 
 /** Minimal settings. */
 export const PLAIN: LocalSettings = {
@@ -181,6 +182,7 @@ export class Harness {
   catalog = new Catalog()
   /** The persisted files by folder and ID. */
   files = new Map<string, unknown>()
+  unsynced: UnsyncedRecord = { removals: [], lostRoles: [], withdrawnChecks: [] }
   /** The latest attempt of each interval check. */
   readonly probes = new Map<string, { attempt: number; probe: Probe }>()
   readonly local: Local
@@ -209,6 +211,7 @@ export class Harness {
   collect(): void {
     for (const effect of this.local.take()) {
       if (effect.kind === 'store') for (const change of effect.changes) this.#store(change)
+      else if (effect.kind === 'record') Object.assign(this.unsynced, effect.changes)
       else this.lines.push(describeEffect(effect))
       if (effect.kind === 'call') this.calls.push(effect)
       if (effect.kind === 'probe') this.probes.set(effect.check, effect)
@@ -251,6 +254,7 @@ export class Harness {
     const next = new Harness(this.nextSettings)
     next.catalog = this.catalog
     next.files = this.files
+    next.unsynced = this.unsynced
     const folder = (name: string) =>
       [...this.files].filter(([key]) => key.startsWith(`${name} `)).map(([, file]) => file)
     const files = {
@@ -262,7 +266,7 @@ export class Harness {
     const definitions = { services: [], checks: [], meta: {}, discardCheckOutput: false, ...configured }
     return next
       .request({ kind: 'load', definitions })
-      .step({ kind: 'restore', files, date, outage, stoppedAt: this.stoppedAt, handover })
+      .step({ kind: 'restore', files, date, outage, stoppedAt: this.stoppedAt, handover, unsynced: this.unsynced })
   }
 
   /** Like `restart`, with the state that a restart in place hands over. */

@@ -110,7 +110,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
       log: (level, message, fields = {}, part) =>
         this.#effects.push({ kind: 'log', part: part ?? '', level, message, fields }),
     }
-    this.#state.removesUnknownRows = !settings.aclsEnabled
+    this.#state.removesUnknownRows = this.#state.readsAllServices = !settings.aclsEnabled
     const attempts = { next: 1 }
     this.#checks = new Checks(this.#context, this.#state, random, attempts)
     this.#tags = new ConditionalTags(this.#context, this.#state, random, attempts)
@@ -294,10 +294,14 @@ export class Local implements Core<LocalInput, LocalEffect> {
       case 'readmitted':
         return this.#sync.readmitted(now)
       case 'leader-changed':
+        this.#reporter.catalogMayBeRestored()
         return this.#sync.leaderChanged(now)
       case 'tokens-changed':
         registry.tokensChanged()
         return this.#sync.tokensChanged(now)
+      case 'agent-token-resolved':
+        this.#state.readsAllServices = input.readsAllServices
+        return
       case 'cluster-size':
         return this.#sync.clusterSize(input.nodes)
       case 'reply':

@@ -45,6 +45,8 @@ export interface UnsyncedRemoval {
 /** What an agent could not find out again after a restart, since the catalog lacks it or its token may not read it. */
 export interface UnsyncedRecord {
   removals: UnsyncedRemoval[]
+  /** The instances that it has reported for a lost role, with the tags that the catalog may show. */
+  lostRoles: { id: string; tags: string[] }[]
   /** See `LocalState.withdrawnChecks`. */
   withdrawnChecks: string[]
 }
@@ -82,6 +84,8 @@ export interface LocalSettings {
   refusal?(service: NodeService): string | undefined
   /** Without it, no `announce` effects are emitted. */
   unsyncedTag?: UnsyncedChannel
+  /** Whether every server reads unsynced reports, so that any leader removes the checks when a report ends. */
+  serversReadReports?(): boolean
   /** Whether registrations are persisted. If false, no `store` effects are emitted. */
   durable: boolean
 }
@@ -197,6 +201,8 @@ export type LocalInput =
   | { kind: 'readmitted' }
   /** The agent's tokens changed, so denied syncs may now succeed. */
   | { kind: 'tokens-changed' }
+  /** Whether the agent's present token may read every service, including those that are not registered yet. */
+  | { kind: 'agent-token-resolved'; readsAllServices: boolean }
   /** The cluster size, which scales the sync interval. */
   | { kind: 'cluster-size'; nodes: number }
   | { kind: 'reply'; id: number; reply: Reply<SyncMethod> }

@@ -12,7 +12,7 @@ export function ownState(state: LocalState, revision: () => number): OwnState {
     registration(serviceId) {
       const entry = state.services.get(spelled(serviceId))
       if (entry?.service) return entry.deleted ? 'deregistered' : 'registered'
-      return state.removesUnknownRows || state.hasRemoved(serviceId) ? 'unknown' : 'foreign'
+      return state.removesUnseenRows || state.hasRemoved(serviceId) ? 'unknown' : 'foreign'
     },
     tags(serviceId) {
       const service = state.service(spelled(serviceId))

@@ -37,8 +37,14 @@ export function restoreFiles(
   if (unsynced !== undefined) restoreUnsynced(state, unsynced)
 }
 
-function restoreUnsynced(state: LocalState, { removals, withdrawnChecks }: UnsyncedRecord): void {
+function restoreUnsynced(state: LocalState, { removals, lostRoles, withdrawnChecks }: UnsyncedRecord): void {
   for (const id of withdrawnChecks) if (state.check(id) !== undefined) state.withdrawnChecks.add(id)
+  for (const { id, tags } of lostRoles) {
+    const service = state.service(id)
+    if (service === undefined) continue
+    state.listed.setService({ ...service, Tags: tags })
+    if (service.EnableTagOverride) state.retagged.add(id)
+  }
   for (const { id, name, token } of removals) {
     if (state.services.has(id) || state.serviceIdLike(id) !== undefined) continue
     state.setService(id, { service: { ...NO_SERVICE, ID: id, Service: name }, token, deleted: true })

@@ -5,14 +5,21 @@ import { isCommonRole } from '../../model/catalog/roles.ts'
 import { entryFor } from '../../model/catalog/selection.ts'
 import type { LocalState } from './state.ts'
 
-/** The folded roles of an instance that only its agent knows to be roles. */
-export function declaredRoles(state: LocalState, { ID, Service }: NodeService): string[] {
+/** Folded, and whether or not their probes pass. */
+export function conditionalTagsOf(state: LocalState, { ID }: NodeService): string[] {
   const probes = state.services.get(probedIdOf(state, ID))?.tagging?.conditionalTags ?? []
-  return [...probes.map(({ tag }) => fold(tag)), ...(entryFor(state.strictTags, Service)?.Tags ?? [])]
+  return probes.map(({ tag }) => fold(tag))
+}
+
+/** Folded. */
+export function strictTagsOf(state: LocalState, { Service }: NodeService): readonly string[] {
+  return entryFor(state.strictTags, Service)?.Tags ?? []
 }
 
 export function isRole(state: LocalState, service: NodeService, tag: string): boolean {
-  return isCommonRole(tag) || declaredRoles(state, service).includes(fold(tag))
+  return (
+    isCommonRole(tag) || [...conditionalTagsOf(state, service), ...strictTagsOf(state, service)].includes(fold(tag))
+  )
 }
 
 /** The conditional tags of an instance whose probes have had no result yet. They are neither present nor lost. */

@@ -103,8 +103,10 @@ export class LocalState {
   readonly unprobedTags = new Map<string, Set<string>>()
   /** In order of precedence. */
   strictTags: readonly StrictTags[] = []
-  /** Whether a full sync is known to remove the rows of this node that the agent does not have. */
+  /** Whether the last full sync could read and remove all rows of this node that the agent does not have. */
   removesUnknownRows = true
+  /** Whether the agent's token is known to have `service:read` for every name. */
+  readsAllServices = true
   nodeDirty = true
   /** Set whenever an entry becomes dirty. A sync resets it. */
   touched = false
@@ -134,6 +136,11 @@ export class LocalState {
     } finally {
       this.#collected = outer
     }
+  }
+
+  /** Whether a sync would also remove whatever someone else has registered on this node since the last one. */
+  get removesUnseenRows(): boolean {
+    return this.removesUnknownRows && this.readsAllServices
   }
 
   service(id: string): NodeService | undefined {

@@ -10,7 +10,7 @@ import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { UNSYNCED_KINDS, unsyncedCheckId, unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import { isAclError } from '../../model/errors.ts'
 import type { Reply } from '../../model/rpc.ts'
-import { compareChecks, compareServices, logRemovedServices, recoverExposedPorts, recoverRetagged } from './compare.ts'
+import { compareChecks, compareServices, logRemovedServices, recoverExposedPorts } from './compare.ts'
 import { worst } from './listed.ts'
 import { sameNodeInfo } from './same.ts'
 import { TABLES } from './state.ts'
@@ -218,7 +218,7 @@ export class SyncRun {
     if (this.#hasReadAll()) state.listed.startComplete()
     else if (node.NodeServices?.Node) state.listed.nodeWasRead()
     state.nodeDirty ||= !sameNodeInfo(node.NodeServices?.Node ?? null, settings)
-    if (!this.#deps.reporter.assessor.hasSynced) recoverRetagged(state, health.HealthChecks ?? [])
+    this.#deps.reporter.checksWereRead(health.Index)
     compareServices(state, node.NodeServices?.Services ?? [])
     compareChecks(this.#deps, state, checks, health.HealthChecks ?? [])
     // The rows of an earlier owner of the name may look like this agent's, but the leader is about to delete them.

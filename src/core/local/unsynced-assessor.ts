@@ -8,38 +8,48 @@ import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalo
 import { isCommonRole } from '../../model/catalog/roles.ts'
 import { type Statements, statements } from '../../model/cluster/unsynced-report.ts'
 import { CRITICAL, severity } from './listed.ts'
-import { adoptsTags, declaredRoles, isRole, unprobedTags } from './roles.ts'
+import type { UnsyncedRecord } from './messages.ts'
+import { adoptsTags, conditionalTagsOf, isRole, strictTagsOf, unprobedTags } from './roles.ts'
 import type { LocalState } from './state.ts'
 import { checkCounts, type Verdict, Verdicts, worse } from './verdicts.ts'
 
-/** In the order in which they get room in a report: a second primary does more harm than a deregistered instance. */
-const PROBLEMS = ['lost-role', 'deregistered', 'maintenance', 'critical', 'unchecked'] as const
+/**
+ * In the order in which they get room in a report. A second primary does the most harm, and deregistrations that no
+ * token may sync pile up, so those go late, and the newest of them first.
+ */
+const PROBLEMS = ['lost-role', 'maintenance', 'critical', 'deregistered', 'unchecked'] as const
 type Problem = (typeof PROBLEMS)[number]
 interface Finding {
   problem: Problem
   denied: string[]
 }
 
+/** The statement that a verdict denies. */
+const OF_INSTANCE = { critical: statements.notCritical, unchecked: statements.checked }
+const OF_CHECK = { critical: statements.checkPasses, unchecked: statements.checkHasResult }
+/** One that the catalog has is enough, and all must fit in the report together. */
+const NODE_CHECKS_MAX = 8
+
 export interface Assessment extends Statements {
   /** The IDs of the instances that must leave discovery; "" for all of the node. */
   failing: Set<string>
+  /** Those of them that have lost a role, with the tags that the catalog may show. */
+  lostRoles: UnsyncedRecord['lostRoles']
   /** Those of which the agent cannot tell: they await a first result, or it does not know their rows. */
   doubtful: Set<string>
+  /** The doubtful ones with a failing check that the catalog may have without the agent's knowledge. */
+  perhapsFailing: Set<string>
 }
 
 export class UnsyncedAssessor {
   readonly #state: LocalState
   /** By folded ID: the instances written since the last run that ended well, with the tags. A reply may be lost. */
   readonly #offered = new Map<string, Set<string>>()
+  /** Whether a run has ended well since the start. */
   #hasSynced = false
 
   constructor(state: LocalState) {
     this.#state = state
-  }
-
-  /** Whether a run has ended well since the start. */
-  get hasSynced(): boolean {
-    return this.#hasSynced
   }
 
   offered({ Service, Check, Checks }: Partial<RegisterRequest>): void {
@@ -60,11 +70,12 @@ export class UnsyncedAssessor {
     const verdicts = new Verdicts(state)
     const held = [
       ...(this.#hasSynced ? [statements.knowsCatalog] : []),
-      ...(state.removesUnknownRows ? [] : [statements.keepsUnknownRows]),
+      ...(state.removesUnseenRows ? [] : [statements.keepsUnknownRows]),
     ]
     const findings: Finding[] = []
     const deniedIfListed: string[] = []
-    const [failing, doubtful] = [new Set<string>(), new Set<string>()]
+    const lostRoles: Assessment['lostRoles'] = []
+    const [failing, doubtful, perhapsFailing] = [new Set<string>(), new Set<string>(), new Set<string>()]
     for (const id of ['', ...state.services.keys()]) {
       const service = state.service(id)
       // Another spelling of the ID has taken its row.
@@ -74,32 +85,42 @@ export class UnsyncedAssessor {
       if (id !== '' && !this.#mayBeListed(id)) continue
       const ofUnlisted = this.#unlistedChecks(id, verdicts)
       const ofRoles = service === undefined ? [] : this.#absentRoles(service)
-      for (const each of [...ofUnlisted, ...ofRoles]) deniedIfListed.push(each)
-      const finding = this.#findingOf(id, service, verdict)
+      for (const each of [...ofUnlisted.map(({ verdict, checkId }) => OF_CHECK[verdict](checkId)), ...ofRoles])
+        deniedIfListed.push(each)
+      const finding = this.#findingOf(id, service, verdict, verdicts)
       if (finding !== undefined) findings.push(finding)
+      if (finding?.problem === 'lost-role') lostRoles.push({ id, tags: this.#shownTags(id) })
       const hasUnknownRow = service !== undefined && state.listed.isUnknown(id)
-      const mayHaveFailingCheck = ofUnlisted.length > 0 && state.listed.mayHaveUnknownChecks(id)
+      const perhapsListed = state.listed.mayHaveUnknownChecks(id) ? ofUnlisted : []
+      if (perhapsListed.some((check) => check.verdict === 'critical')) perhapsFailing.add(id)
       if (finding !== undefined && finding.problem !== 'unchecked') failing.add(id)
-      else if (finding !== undefined || hasUnknownRow || mayHaveFailingCheck) doubtful.add(id)
+      else if (finding !== undefined || hasUnknownRow || perhapsListed.length > 0) doubtful.add(id)
     }
-    const denied = PROBLEMS.flatMap((problem) => findings.filter((each) => each.problem === problem))
-    return { held, denied: denied.map((each) => each.denied), deniedIfListed, failing, doubtful }
+    const denied = PROBLEMS.flatMap((problem) => findings.filter((each) => each.problem === problem).reverse())
+    return {
+      held,
+      denied: denied.map((each) => each.denied),
+      deniedIfListed,
+      failing,
+      lostRoles,
+      doubtful,
+      perhapsFailing,
+    }
   }
 
-  /** The statements to deny of the checks that count only if the catalog has them, which the leader can see. */
-  #unlistedChecks(id: string, verdicts: Verdicts): string[] {
+  /** The critical checks that count only if the catalog has them, which the leader can see. */
+  #unlistedChecks(id: string, verdicts: Verdicts): { checkId: string; verdict: keyof typeof OF_CHECK }[] {
     return [...this.#state.checksOf(id)].flatMap((checkId) => {
       const verdict = checkCounts(this.#state, checkId) ? 'fine' : verdicts.ofCheck(checkId)
-      if (verdict === 'fine') return []
-      return verdict === 'critical' ? statements.checkPasses(checkId) : statements.checkHasResult(checkId)
+      return verdict === 'fine' ? [] : { checkId, verdict }
     })
   }
 
   *#held(id: string, service: NodeService | undefined, verdict: Verdict): Iterable<string> {
     const state = this.#state
     if (!this.#isInMaintenance(id)) yield statements.inService(id)
-    if (verdict !== 'critical') yield statements.notCritical(id)
-    if (verdict !== 'unchecked') yield statements.checked(id)
+    if (id === '' || verdict !== 'critical') yield statements.notCritical(id)
+    if (id === '' || verdict !== 'unchecked') yield statements.checked(id)
     if (service === undefined) return
     yield statements.registered(id, service.Service)
     if (adoptsTags(state, service)) yield statements.tagsOverridden(id)
@@ -109,7 +130,7 @@ export class UnsyncedAssessor {
   }
 
   /** The first that applies. */
-  #findingOf(id: string, service: NodeService | undefined, verdict: Verdict): Finding | undefined {
+  #findingOf(id: string, service: NodeService | undefined, verdict: Verdict, verdicts: Verdicts): Finding | undefined {
     const { listed, services } = this.#state
     const name = listed.serviceName(id) ?? services.get(id)?.service?.Service
     if (name !== undefined && (service === undefined || fold(name) !== fold(service.Service)))
@@ -118,8 +139,13 @@ export class UnsyncedAssessor {
       return { problem: 'maintenance', denied: [statements.inService(id)] }
     const lost = service === undefined ? [] : this.#lostRoles(service)
     if (lost.length > 0) return { problem: 'lost-role', denied: [...lost, statements.tagsOverridden(id)] }
-    if (verdict === 'critical' && this.#mayPass(id)) return { problem: verdict, denied: [statements.notCritical(id)] }
-    return verdict === 'unchecked' ? { problem: verdict, denied: [statements.checked(id)] } : undefined
+    if (verdict === 'fine' || (verdict === 'critical' && !this.#mayPass(id))) return undefined
+    if (id !== '') return { problem: verdict, denied: [OF_INSTANCE[verdict](id)] }
+    // The node's checks take out every instance, so the leader must see that the catalog has the one that fails.
+    const checkIds = [...this.#state.checksOf('')].filter(
+      (each) => checkCounts(this.#state, each) && verdicts.ofCheck(each) === verdict,
+    )
+    return { problem: verdict, denied: checkIds.slice(0, NODE_CHECKS_MAX).map(OF_CHECK[verdict]) }
   }
 
   /** The statements of the roles that the catalog is known to show, or may have been sent, and the instance lacks. */
@@ -130,9 +156,9 @@ export class UnsyncedAssessor {
 
   /** After a restart or a restore, the catalog may show a role without the agent's knowledge. */
   #absentRoles(service: NodeService): string[] {
-    // The leader looks the common names up in the filter.
-    const uncommon = declaredRoles(this.#state, service).filter((tag) => !isCommonRole(tag))
-    return this.#statementsOfAbsent(service, uncommon)
+    // A strict tag may apply to every service, so the leader looks the common names among them up in the filter.
+    const strict = strictTagsOf(this.#state, service).filter((tag) => !isCommonRole(tag))
+    return this.#statementsOfAbsent(service, [...conditionalTagsOf(this.#state, service), ...strict])
   }
 
   #statementsOfAbsent(service: NodeService, roles: readonly string[]): string[] {

@@ -28,7 +28,7 @@ const update = (agent: Harness, status: string) =>
 /** Lets time pass without a response. @returns the tags that were announced */
 function wait(agent: Harness, ms: number): string[] {
   const end = agent.now + ms
-  while (agent.local.wakeAt()! <= end) agent.wake()
+  while ((agent.local.wakeAt() ?? Number.POSITIVE_INFINITY) <= end) agent.wake()
   agent.now = end
   return agent.read().flatMap((line) => (line.startsWith('announce ') ? line.slice(9) : []))
 }
@@ -117,6 +117,10 @@ for (const cause of ['its own failure', "its node's maintenance", 'a restart']) 
       agent = agent.restart().step({ kind: 'start' })
     }
     assert.deepEqual(settleForTokenless(agent), ['serfHealth', 'web'])
+    if (cause === 'a restart') return
+    // A snapshot from the cut is restored into other servers.
+    agent.catalog.checks.set(id, checkRow(id, { ServiceID: 'web', Status: 'critical' }))
+    assert.deepEqual(settleForTokenless(agent.step({ kind: 'leader-changed' })), ['serfHealth', 'web'])
   })
 }
 
@@ -124,6 +128,24 @@ test('a lost version tag is not refuted, so that a leader of 0.6.0 leaves the in
   const agent = synced()
   agent.request({ kind: 'register-service', registration: web({ service: service('web', { Tags: ['green'] }) }) })
   assert.equal(decodeUnsyncedReport(wait(agent, 20_000)[0])!.refutes(statements.tagged('web', 'blue')), false)
+})
+
+test("a configured service's newer tags outlast a restart, but only until they are synced", () => {
+  const defined = (tag: string) => ({
+    services: [web({ service: service('web', { Tags: [tag], EnableTagOverride: true }) })],
+  })
+  const load = (tag: string) => ({ checks: [], meta: {}, discardCheckOutput: false, ...defined(tag) })
+  const agent = new Harness({ unsyncedTag }).request({ kind: 'load', definitions: load('primary') })
+  agent
+    .step({ kind: 'start' })
+    .settle()
+    .request({ kind: 'load', definitions: load('replica') })
+  assert.equal(wait(agent, 4000).length, 1)
+  const tagsAfterRestart = () =>
+    agent.restart(defined('replica')).step({ kind: 'start' }).settle().catalog.services.get('web')!.Tags
+  assert.deepEqual(tagsAfterRestart(), ['replica'])
+  agent.catalog.services.set('web', { ...agent.catalog.services.get('web')!, Tags: ['primary'] })
+  assert.deepEqual(tagsAfterRestart(), ['primary'])
 })
 
 test('a conditional tag of any name is a role, which is not lost before its first result', () => {

@@ -14,10 +14,10 @@ import type { Instant, Millis } from '../../base/text/units.ts'
 import { encodeUnsyncedReport } from '../../model/cluster/unsynced-report.ts'
 import type { Answers } from './answers.ts'
 import { earliest } from './checks.ts'
-import type { LocalContext, UnsyncedChannel, UnsyncedRemoval } from './messages.ts'
+import type { LocalContext, UnsyncedChannel, UnsyncedRecord, UnsyncedRemoval } from './messages.ts'
 import type { Ids, LocalState } from './state.ts'
 import { registrationToken } from './tokens.ts'
-import { UnsyncedAssessor } from './unsynced-assessor.ts'
+import { type Assessment, UnsyncedAssessor } from './unsynced-assessor.ts'
 
 /** The instances are assessed at most this often. */
 const REVIEW_MS: Millis = 1_000
@@ -54,9 +54,11 @@ export class UnsyncedReporter {
   #reviewed = ''
   #reviewAt: Instant = 0
   /** As of the last review. */
-  #failing = new Set<string>()
+  #assessed: Pick<Assessment, 'failing' | 'lostRoles'> = { failing: new Set(), lostRoles: [] }
   /** The IDs of the instances that may have got an unsynced check since the agent last removed theirs. */
   #suspects: Set<string> | 'all'
+  /** Of the last read of the node's checks. */
+  #checksIndex = 0
 
   constructor(deps: Deps, random: Random) {
     this.#deps = deps
@@ -83,14 +85,22 @@ export class UnsyncedReporter {
    * @param unwritten what the servers have not accepted
    */
   instancesToClear(found: Iterable<string>, isHidden: (id: string) => boolean, unwritten: Ids): string[] {
-    const { state } = this.#deps
-    const suspects = [...(this.#suspects === 'all' ? state.services.keys() : this.#suspects)]
-    this.#suspects = new Set(suspects.filter((id) => state.service(id) !== undefined && isHidden(id)))
-    const candidates = [...new Set([...found, ...this.#suspects])]
+    const candidates = [...new Set([...found, ...this.#hiddenSuspects(isHidden, unwritten)])]
     if (candidates.length === 0) return []
     const { failing, doubtful } = this.assessor.assess()
     const mustStayOut = (id: string) => failing.has(id) || (doubtful.has(id) && this.#isAmong(unwritten, id))
     return failing.has('') ? [] : candidates.filter((id) => !mustStayOut(id))
+  }
+
+  /** Call when the catalog may be from a snapshot, which may have unsynced checks that the agent has since removed. */
+  catalogMayBeRestored(): void {
+    const hasReported = Number.isFinite(this.#announcedAt)
+    if (hasReported) this.#suspects = 'all'
+  }
+
+  checksWereRead(index: number): void {
+    if (index < this.#checksIndex) this.catalogMayBeRestored()
+    this.#checksIndex = index
   }
 
   /** Call when the instance is known to have no unsynced check. */
@@ -109,6 +119,8 @@ export class UnsyncedReporter {
     // What has changed during the run stays in the report, until the next run has written it.
     if (this.cannotSync && state.touched && this.assessor.assess().failing.size > 0) return
     if (this.#announced !== undefined && this.cannotSync) log('info', 'Agent can sync again', {}, 'anti_entropy')
+    // The last process may have left a record, even if it has left the cluster and this one has no tag.
+    if (this.#phase !== 'synced') this.#record({ removals: [], lostRoles: [] })
     this.#phase = 'synced'
     this.#pending = undefined
     // Never delayed: a new leader would act on the outdated report.
@@ -143,12 +155,32 @@ export class UnsyncedReporter {
     return earliest(hasWork ? this.#reviewAt : null, this.#phase === 'silent' ? null : answers.outageAt())
   }
 
-  /** Doubt begins no report. But the end of one would remove the checks that keep a dead instance out. */
+  /**
+   * Each costs two calls that will probably fail, so they wait while any leader would remove the checks. It may not if
+   * rejected writes keep the report up, and that has no room for all instances.
+   */
+  #hiddenSuspects(isHidden: (id: string) => boolean, unwritten: Ids): Set<string> {
+    const { state, settings } = this.#deps
+    if (settings.serversReadReports?.() && unwritten.services.size + unwritten.checks.size === 0) return new Set()
+    const suspects = [...(this.#suspects === 'all' ? state.services.keys() : this.#suspects)]
+    this.#suspects = new Set(suspects.filter((id) => state.service(id) !== undefined && isHidden(id)))
+    return this.#suspects
+  }
+
+  /** Mere doubt begins no report. But the end of one would remove the checks that keep a dead instance out. */
   #needsReportOfRejected(): boolean {
-    const { rejected } = this.#deps.state
+    const { state, settings } = this.#deps
+    const { rejected } = state
     if (rejected.services.size + rejected.checks.size === 0) return false
-    const { failing, doubtful } = this.assessor.assess()
-    return [...failing, ...(this.#announced === undefined ? [] : doubtful)].some((id) => this.#isAmong(rejected, id))
+    const { failing, perhapsFailing, doubtful } = this.assessor.assess()
+    // The catalog can have a check without the agent's knowledge only from an earlier process.
+    const hasRunBefore = settings.unsyncedTag?.initial !== undefined
+    const ids = [
+      ...failing,
+      ...(hasRunBefore ? perhapsFailing : []),
+      ...(this.#announced === undefined ? [] : doubtful),
+    ]
+    return ids.some((id) => this.#isAmong(rejected, id))
   }
 
   /** Whether these entries include the instance or one of its checks. */
@@ -170,8 +202,9 @@ export class UnsyncedReporter {
   #review(now: Instant, channel: UnsyncedChannel): void {
     const assessment = this.assessor.assess()
     const text = encodeUnsyncedReport(assessment, channel.room())
-    const kind = assessment.failing.size > 0 || this.#announced !== undefined ? 'urgent' : 'idle'
-    this.#failing = assessment.failing
+    const mayFail = assessment.failing.size + assessment.perhapsFailing.size > 0
+    const kind = mayFail || this.#announced !== undefined ? 'urgent' : 'idle'
+    this.#assessed = { failing: assessment.failing, lostRoles: assessment.lostRoles }
     if (text === this.#announced) this.#pending = undefined
     else if (this.#pending?.kind === kind) this.#pending.text = text
     else this.#pending = { text, kind, since: now, draw: this.#random.float() }
@@ -187,10 +220,11 @@ export class UnsyncedReporter {
   }
 
   #report(now: Instant, text: string): void {
-    const instances = [...this.#failing].slice(0, 10).join(' ')
+    const instances = [...this.#assessed.failing].slice(0, 10).join(' ')
     const message = 'Agent cannot sync with the catalog, and reports its failing instances by gossip'
     this.#deps.log('warn', message, { instances }, 'anti_entropy')
     this.#suspects = 'all'
+    this.#record({ removals: this.#removals(), lostRoles: this.#assessed.lostRoles })
     this.#announcedAt = now
     this.#pending = undefined
     this.#announce(text)
@@ -198,13 +232,16 @@ export class UnsyncedReporter {
 
   #announce(text: string | undefined): void {
     this.#announced = text
-    this.#deps.emit({ kind: 'record', changes: { removals: text === undefined ? [] : this.#removals() } })
     this.#deps.emit({ kind: 'announce', text })
+  }
+
+  #record(changes: Partial<UnsyncedRecord>): void {
+    this.#deps.emit({ kind: 'record', changes })
   }
 
   #removals(): UnsyncedRemoval[] {
     const { state, settings } = this.#deps
-    return [...this.#failing].flatMap((id) => {
+    return [...this.#assessed.failing].flatMap((id) => {
       const entry = state.services.get(id)
       if (!entry?.deleted || entry.service === null) return []
       const name = state.listed.serviceName(id) ?? entry.service.Service

@@ -162,5 +162,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'exactly-once': {},
   drains: { 'system-metadata': ({ Key }) => (Key.startsWith(DRAIN_PREFIX) ? DRAIN_USE : undefined) },
   'renewal-batches': {},
+  'unsynced-reports': {},
   'acl-cas': {},
 }

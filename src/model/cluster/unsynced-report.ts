@@ -27,7 +27,7 @@ export const statements = {
   knowsCatalog: 'n',
   /** A sync may leave the rows that the agent does not have, since its token may not find or remove them. */
   keepsUnknownRows: 'u',
-  /** Of a check that the agent does not know the catalog to have. These two are never in the filter. */
+  /** Of a check that counts only if the catalog has it. These two are never in the filter. */
   checkPasses: (checkId: string) => `p${fold(checkId)}`,
   checkHasResult: (checkId: string) => `h${fold(checkId)}`,
 }
