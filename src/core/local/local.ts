@@ -294,7 +294,6 @@ export class Local implements Core<LocalInput, LocalEffect> {
       case 'readmitted':
         return this.#sync.readmitted(now)
       case 'leader-changed':
-        this.#reporter.catalogMayBeRestored()
         return this.#sync.leaderChanged(now)
       case 'tokens-changed':
         registry.tokensChanged()

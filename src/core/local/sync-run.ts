@@ -218,7 +218,6 @@ export class SyncRun {
     if (this.#hasReadAll()) state.listed.startComplete()
     else if (node.NodeServices?.Node) state.listed.nodeWasRead()
     state.nodeDirty ||= !sameNodeInfo(node.NodeServices?.Node ?? null, settings)
-    this.#deps.reporter.checksWereRead(health.Index)
     compareServices(state, node.NodeServices?.Services ?? [])
     compareChecks(this.#deps, state, checks, health.HealthChecks ?? [])
     // The rows of an earlier owner of the name may look like this agent's, but the leader is about to delete them.

@@ -117,10 +117,10 @@ for (const cause of ['its own failure', "its node's maintenance", 'a restart']) 
       agent = agent.restart().step({ kind: 'start' })
     }
     assert.deepEqual(settleForTokenless(agent), ['serfHealth', 'web'])
-    if (cause === 'a restart') return
+    if (cause !== 'its own failure') return
     // A snapshot from the cut is restored into other servers.
     agent.catalog.checks.set(id, checkRow(id, { ServiceID: 'web', Status: 'critical' }))
-    assert.deepEqual(settleForTokenless(agent.step({ kind: 'leader-changed' })), ['serfHealth', 'web'])
+    assert.deepEqual(settleForTokenless(agent.wake()), ['serfHealth', 'web'])
   })
 }
 

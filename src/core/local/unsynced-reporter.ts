@@ -57,8 +57,8 @@ export class UnsyncedReporter {
   #assessed: Pick<Assessment, 'failing' | 'lostRoles'> = { failing: new Set(), lostRoles: [] }
   /** The IDs of the instances that may have got an unsynced check since the agent last removed theirs. */
   #suspects: Set<string> | 'all'
-  /** Of the last read of the node's checks. */
-  #checksIndex = 0
+  /** The instances that it has reported as failing. The restore of a snapshot can bring their checks back at any time. */
+  readonly #everReported = new Set<string>()
 
   constructor(deps: Deps, random: Random) {
     this.#deps = deps
@@ -90,17 +90,6 @@ export class UnsyncedReporter {
     const { failing, doubtful } = this.assessor.assess()
     const mustStayOut = (id: string) => failing.has(id) || (doubtful.has(id) && this.#isAmong(unwritten, id))
     return failing.has('') ? [] : candidates.filter((id) => !mustStayOut(id))
-  }
-
-  /** Call when the catalog may be from a snapshot, which may have unsynced checks that the agent has since removed. */
-  catalogMayBeRestored(): void {
-    const hasReported = Number.isFinite(this.#announcedAt)
-    if (hasReported) this.#suspects = 'all'
-  }
-
-  checksWereRead(index: number): void {
-    if (index < this.#checksIndex) this.catalogMayBeRestored()
-    this.#checksIndex = index
   }
 
   /** Call when the instance is known to have no unsynced check. */
@@ -161,8 +150,13 @@ export class UnsyncedReporter {
    */
   #hiddenSuspects(isHidden: (id: string) => boolean, unwritten: Ids): Set<string> {
     const { state, settings } = this.#deps
-    if (settings.serversReadReports?.() && unwritten.services.size + unwritten.checks.size === 0) return new Set()
-    const suspects = [...(this.#suspects === 'all' ? state.services.keys() : this.#suspects)]
+    const serversReadReports = settings.serversReadReports?.() === true
+    for (const id of this.#everReported) if (state.service(id) === undefined) this.#everReported.delete(id)
+    if (serversReadReports && unwritten.services.size + unwritten.checks.size === 0) return new Set()
+    const suspects = [
+      ...(this.#suspects === 'all' ? state.services.keys() : this.#suspects),
+      ...(serversReadReports ? [] : this.#everReported),
+    ]
     this.#suspects = new Set(suspects.filter((id) => state.service(id) !== undefined && isHidden(id)))
     return this.#suspects
   }
@@ -224,6 +218,7 @@ export class UnsyncedReporter {
     const message = 'Agent cannot sync with the catalog, and reports its failing instances by gossip'
     this.#deps.log('warn', message, { instances }, 'anti_entropy')
     this.#suspects = 'all'
+    for (const id of this.#assessed.failing) this.#everReported.add(id)
     this.#record({ removals: this.#removals(), lostRoles: this.#assessed.lostRoles })
     this.#announcedAt = now
     this.#pending = undefined
