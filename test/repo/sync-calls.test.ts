@@ -13,6 +13,11 @@ const AGENT = [
 const SYNC_CALL = /\b\w+Sync\b[^;=]*?\}( from | = process\.getBuiltinModule\()'node:(fs|child_process)'|\bfs\.\w+Sync\b/
 
 const ALLOWED = {
+  'only in commands that prepare a machine': [
+    'host/disk/claimed-directory.ts',
+    'host/disk/pinned-path.ts',
+    'host/process/accounts.ts',
+  ],
   'only before the agent runs': [
     'agent/config/input/files.ts',
     'cli/agent/early-addresses.ts',

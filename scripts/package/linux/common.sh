@@ -9,7 +9,6 @@ unit=/usr/lib/systemd/system/consul.service
 # Names of drop-ins. proconsul-take-over deletes the first, and writes the second.
 pin=proconsul-keep-consul.conf
 take_over=proconsul-take-over.conf
-tab=$(printf '\t')
 newline='
 '
 

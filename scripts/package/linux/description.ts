@@ -61,7 +61,7 @@ export function scriptOf(files: Contents, manager: string, body: string): string
   return [
     '#!/bin/sh\nset -e\numask 022\n',
     `# The package's files whose names an operator may have used too.\nshared_paths='${shared.join('\n')}'\n`,
-    ...['common', 'keep-consul', 'service'].map((name) => source(`linux/${name}.sh`)),
+    ...['common', 'user-files', 'keep-consul', 'service'].map((name) => source(`linux/${name}.sh`)),
     manager,
     // See hold_service.
     'if [ "$1" = watch ]; then\n  watch_installation "$2"\n  exit\nfi\n',

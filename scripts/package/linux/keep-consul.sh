@@ -4,6 +4,9 @@
 
 hold=/run/systemd/system/consul.service.d/proconsul-hold.conf
 watcher=proconsul-installation
+# See src/cli/as-user/program.ts.
+proconsul_mark=PROCONSUL_ASIDE_
+consul_mark=hashicorp/consul/command/agent
 
 # May run more than once in an installation. $1 is the process ID of the package manager, if one runs.
 preserve() {
@@ -12,34 +15,50 @@ preserve() {
   if is_unpacked; then return; fi
   agent_services >>$state/services
   save_command
-  save_links /etc/consul.d /opt/consul /var/lib/consul /etc/consul.d/*
+  # A package manager deletes a link that stands in for one of the package's directories or files.
+  save_links $state/symlinks /etc/consul.d /opt/consul /var/lib/consul
+  save_links $state/files /etc/consul.d/*
   save_files $state/files /etc/consul.d/*.hcl /etc/consul.d/*.json /etc/consul.d/*.env /etc/default/consul
   save_files $state/replaced $shared_paths
   # `systemctl disable` deletes these: the enablement, aliases, and the link of a linked unit.
-  find /etc/systemd/system/ -lname '*/consul.service' -printf '%p\t%l\n' >>$state/links 2>/dev/null || true
+  find /etc/systemd/system/ -lname '*/consul.service' ! -path "*$newline*" 2>/dev/null |
+    while IFS= read -r link; do save_links $state/symlinks "$link"; done
   if getent passwd consul >/dev/null; then
     echo "$(getent passwd consul):$(id -gn consul):$(id -Gn consul | tr ' ' ,)" >$state/user
   fi
   if has_systemd && [ -e $saved_command ]; then hold_service "$1"; fi
 }
 
-# Copies the regular files among the arguments below the directory $1. cp 9.1 looks for their parents in the working
-# directory, which is the operator's when apt runs `config`.
+# Copy the regular files, or the links, among the arguments below the directory $1.
 save_files() {
   tree=$1
   shift
-  mkdir -p "$tree"
   for file; do
-    if [ -f "$file" ] && [ ! -L "$file" ]; then (cd / && cp -a --parents "$file" "$tree"); fi
+    if [ -f "$file" ] && [ ! -L "$file" ]; then save_below "$tree" "$file"; fi
+  done
+}
+save_links() {
+  tree=$1
+  shift
+  for file; do
+    if [ -L "$file" ]; then save_below "$tree" "$file"; fi
   done
 }
 
-# A package manager deletes a symbolic link that stands in for one of the package's directories.
-# The agent's user may create links in /etc/consul.d, and must not be able to add a line of its own to the list.
-save_links() {
-  find "$@" -maxdepth 0 -type l ! -name "*$newline*" ! -lname "*$newline*" -printf '%p\t%l\n' \
-    >>$state/links 2>/dev/null || true
+# The agent's user may delete a file meanwhile, which must not fail the installation.
+save_below() {
+  save_directory "$1" "$(dirname -- "$2")"
+  save_entry "$2" "$1$2" || echo 'A file of Consul could not be saved.' >&2
 }
+
+save_directory() (
+  [ ! -d "$1$2" ] || exit 0
+  if [ "$2" = / ]; then exec mkdir -p "$1"; fi
+  save_directory "$1" "$(dirname -- "$2")"
+  mkdir "$1$2"
+  chown --reference="$2" "$1$2"
+  chmod --reference="$2" "$1$2"
+)
 
 save_command() {
   if exists $command; then
@@ -48,8 +67,13 @@ save_command() {
   elif [ ! -e $saved_command ] && has_systemd; then
     running=/proc/$(systemctl show --value --property=MainPID consul.service 2>/dev/null || true)/exe
     if [ "$(readlink "$running")" = "$command (deleted)" ]; then
-      cp --dereference --preserve=all "$running" $saved_command.new
-      mv $saved_command.new $saved_command
+      # In a mount namespace of its own, the agent's user can give any program that path.
+      cp --dereference --preserve=all "$running" $state/running
+      if [ -n "$(find $state/running -uid 0 ! -perm /6002)" ] && grep -qF $consul_mark $state/running; then
+        mv $state/running $saved_command.new
+        mv $saved_command.new $saved_command
+      fi
+      rm -f $state/running
     fi
   fi
 }
@@ -63,7 +87,9 @@ agent_services() {
   for process in /proc/[0-9]*; do
     grep -qsxz agent "$process/cmdline" || continue
     [ "$process/exe" -ef $command ] || [ "$(readlink "$process/exe")" = "$command (deleted)" ] || continue
-    service=$(sed -nE 's!.*:/system\.slice/(.*/)?([^/]+\.service)$!\2!p' "$process/cgroup" 2>/dev/null | head -n 1)
+    # Below its own cgroup, a service may choose any name.
+    in_slices='s!^[^/]*/system\.slice/([^/]+\.slice/)*([^/]+\.service)$!\2!p'
+    service=$(sed -nE "/\.service\//d; $in_slices" "$process/cgroup" 2>/dev/null | head -n 1)
     [ -n "$service" ] || continue
     case $service:$(systemctl show --value --property=MainPID "$service") in
       *consul*:* | *:"${process#/proc/}") echo "$service" ;;
@@ -106,23 +132,22 @@ release_service() {
 restore() {
   stop_watcher
   put_back
-  if [ -s $state/services ] && [ -e $saved_command ] && ! is_proconsul $saved_command; then
+  if [ -s $state/services ] && [ -e $saved_command ] && ! has_mark $saved_command $proconsul_mark; then
     sort -u $state/services | while read -r service; do pin_service "$service"; done
   fi
+  # Release 0.6.0 mounted it read-only.
+  find /etc/systemd/system/ -mindepth 2 -maxdepth 2 -name $pin -exec grep -q ^BindReadOnlyPaths= {} ';' \
+    -exec sed -i s/^BindReadOnlyPaths=/BindPaths=/ {} + 2>/dev/null || true
   release_service
 }
 
-# Not as root, since the agent's user may own the file.
-is_proconsul() {
-  timeout 60 chroot --userspec=65534:65534 / "$1" version 2>/dev/null </dev/null | grep -q '^Proconsul'
-}
-
+# The mount is not read-only, since the unit may run setcap on the file.
 pin_service() {
   install -d "/etc/systemd/system/$1.d"
   cat >"/etc/systemd/system/$1.d/$pin" <<END
 # Made by the package proconsul. The service runs Consul until proconsul-take-over deletes this file.
 [Service]
-BindReadOnlyPaths=$saved_command:$command
+BindPaths=$saved_command:$command
 END
   chmod 644 "/etc/systemd/system/$1.d/$pin"
 }
@@ -136,33 +161,30 @@ put_back() {
     useradd --system --non-unique --uid "$uid" --gid "$gid" --groups "$groups" --comment "$comment" \
       --home-dir "$home" --no-create-home --shell "$shell" consul
   fi
-  if [ -e $state/links ]; then
-    while IFS=$tab read -r link target; do
-      exists "$link" || { mkdir -p "${link%/*}" && ln -s "$target" "$link"; }
-    done <$state/links
-  fi
+  put_back_files $state/symlinks
   put_back_files $state/files
 }
 
 put_back_files() {
   [ -d "$1" ] || return 0
-  find "$1" -mindepth 1 ! -name "*$newline*" -printf '/%P\n' | while IFS= read -r path; do
+  find "$1" -mindepth 1 ! -path "*$newline*" -printf '/%P\n' | while IFS= read -r path; do
     if exists "$path"; then
       continue
+    elif [ -L "$1$path" ]; then
+      place_entry "$1$path" "$path"
     elif [ -d "$1$path" ]; then
-      mkdir "$path"
-      chown --reference="$1$path" "$path"
-      chmod --reference="$1$path" "$path"
-    elif cmp -s "$1$path" "$path.rpmsave"; then
-      mv "$path.rpmsave" "$path"
+      # Only root may write the parents of the directories that are saved.
+      mkdir "$path" && chown --reference="$1$path" "$path" && chmod --reference="$1$path" "$path"
+    elif [ -f "$path.rpmsave" ] && [ ! -L "$path.rpmsave" ] && timeout 60 cmp -s "$1$path" "$path.rpmsave"; then
+      beside "$path" mv --no-target-directory "$path.rpmsave" "$path"
     else
-      cp -a "$1$path" "$path"
-    fi
+      place_entry "$1$path" "$path"
+    fi || echo 'A file of Consul could not be put back.' >&2
   done
 }
 
 # Drops what only lasts for one installation.
-forget() { rm -rf $state/files $state/links $state/user $state/services; }
+forget() { rm -rf $state/files $state/symlinks $state/links $state/user $state/services; }
 
 give_back() {
   put_back

@@ -40,7 +40,10 @@ create_user() {
   useradd --system --gid consul --home-dir /opt/consul --no-create-home --shell /usr/sbin/nologin consul
   # The removal of a Consul package may have deleted the user.
   for dir in /etc/consul.d /opt/consul /var/lib/proconsul; do
-    if [ -d $dir ]; then find $dir/ '(' -nouser -o -nogroup ')' -exec chown -h consul:consul {} +; fi
+    [ -d $dir ] || continue
+    # Processes of the deleted user may still run, and swap a directory for a link. -execdir needs a safe PATH.
+    PATH=/usr/bin:/bin find $dir/ -mindepth 1 '(' -nouser -o -nogroup ')' -execdir chown -h consul:consul {} +
+    (cd $dir && find . -maxdepth 0 '(' -nouser -o -nogroup ')' -exec chown consul:consul {} +)
   done
 }
 
@@ -62,10 +65,13 @@ is_unconfigured() {
     [ -z "$found" ]
 }
 
-# With set -C, the shell refuses to replace a file.
 create_configuration() {
-  (set -C && umask 027 && cat $templates/consul.hcl >/etc/consul.d/consul.hcl) &&
-    chgrp -h consul /etc/consul.d/consul.hcl
+  ! exists /etc/consul.d/consul.hcl || return 1
+  make_state
+  install -m 640 -g consul $templates/consul.hcl $state/consul.hcl
+  place_entry $state/consul.hcl /etc/consul.d/consul.hcl && created=0 || created=1
+  rm $state/consul.hcl
+  return $created
 }
 
 # If Consul has run since the last migration, Proconsul's data is stale. The operator may have added to the files.
@@ -91,8 +97,8 @@ resume_take_over() {
   for service in $services; do rm -f "/etc/systemd/system/$service.d/$pin"; done
   while IFS= read -r path; do
     if exists "$path" && ! exists "$path.before-proconsul"; then
-      mv "$path" "$path.before-proconsul"
-      ln -s $command "$path"
+      beside "$path" mv --no-target-directory "$path" "$path.before-proconsul" &&
+        beside "$path" ln -sT $command "$path" || echo "Could not make $path a link to $command." >&2
     fi
   done <$state/taken-over-commands
   rm -r $state/taken-over $state/taken-over-commands
@@ -102,7 +108,9 @@ resume_take_over() {
 # $1 is the directory of Consul's data, if that awaits the take-over.
 advise() {
   if [ -n "$1" ]; then
-    echo "Proconsul is not running yet. To migrate the Consul data in $1: sudo proconsul-take-over"
+    # The path is from the agent's configuration.
+    directory=$(printf %s "$1" | tr -d '[:cntrl:]')
+    printf '%s\n' "Proconsul is not running yet. To migrate the Consul data in $directory: sudo proconsul-take-over"
     echo "To go back to Consul: $way_back"
   elif [ -n "$(units_with $pin)" ]; then
     echo "$(units_with $pin | xargs) still runs Consul. To change to Proconsul: sudo proconsul-take-over"
@@ -154,8 +162,8 @@ undo_take_over() {
   { echo /usr/local/bin/consul && grep_services -hoE '/[^ "=;]*consul[^ "=;]*'; } | sort -u |
     while IFS= read -r path; do
       if [ -L "$path" ] && [ "$path" -ef $command ] && exists "$path.before-proconsul"; then
-        mv --no-target-directory "$path.before-proconsul" "$path"
-        echo "$path"
+        beside "$path" mv --no-target-directory "$path.before-proconsul" "$path" && echo "$path" ||
+          echo "Could not put $path.before-proconsul back." >&2
       fi
     done >>$state/taken-over-commands
   for file in /etc/systemd/system/*.d/"$take_over"; do remove_drop_in "$file"; done

@@ -9,7 +9,7 @@ import { codeOf } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Random, uuid } from '../../base/random.ts'
 import { textOfFile } from '../../base/text/file-text.ts'
-import { type FileOwner, writeWholeFile } from '../../host/disk/whole-file.ts'
+import { type WholeFileOptions, writeWholeFile } from '../../host/disk/whole-file.ts'
 import type { CaKeyPair } from '../../host/x509/types.ts'
 import type { Ledger, NodeClaim, ServerAddresses, Trust, WanServer } from '../../model/cluster/enrollment.ts'
 import { AGENT_FILE, CA_FILE } from '../config/blocks/enrollment.ts'
@@ -45,20 +45,34 @@ export interface NodeState extends Partial<Ledger> {
   IsRemoved?: true
 }
 
+/** How the files are read and written. A command that runs as root has its own way (cli/cluster/root-files.ts). */
+export interface FolderFiles {
+  read(path: string): Promise<Buffer>
+  write(path: string, text: string, options: Omit<WholeFileOptions, 'owner'>): Promise<void>
+  remove(path: string): Promise<void>
+  makeFolder(path: string): Promise<unknown>
+}
+
+export const OWN_FILES: FolderFiles = {
+  read: (path) => fs.readFile(path),
+  write: writeWholeFile,
+  remove: (path) => fs.rm(path, { force: true }),
+  makeFolder: (path) => fs.mkdir(path, { recursive: true, mode: 0o755 }),
+}
+
 export class EnrollmentFolder {
   readonly path: string
-  readonly #owner: FileOwner | undefined
+  readonly #files: FolderFiles
 
-  /** @param owner of new files; by default the user of this process */
-  constructor(path: string, owner?: FileOwner) {
+  constructor(path: string, files = OWN_FILES) {
     this.path = path
-    this.#owner = owner
+    this.#files = files
   }
 
   /** @returns undefined if the file does not exist */
   async read(name: string): Promise<string | undefined> {
     try {
-      return textOfFile(await fs.readFile(join(this.path, name)))
+      return textOfFile(await this.#files.read(join(this.path, name)))
     } catch (error) {
       if (codeOf(error) === 'ENOENT') return undefined
       throw error
@@ -70,8 +84,8 @@ export class EnrollmentFolder {
     const existing = (await this.read(name))?.trim()
     if (existing === '') throw new Error(`${join(this.path, name)} is empty: delete it`)
     if (existing !== undefined) return existing
-    const options = { mode: 0o600, owner: this.#owner, isExclusive: true }
-    await writeWholeFile(join(this.path, name), `${generate()}\n`, options).catch((error: unknown) => {
+    const options = { mode: 0o600, isExclusive: true }
+    await this.#files.write(join(this.path, name), `${generate()}\n`, options).catch((error: unknown) => {
       if (codeOf(error) !== 'EEXIST') throw error
     })
     return (await this.read(name))?.trim() ?? ''
@@ -84,7 +98,7 @@ export class EnrollmentFolder {
   }
 
   remove(name: string): Promise<void> {
-    return fs.rm(join(this.path, name), { force: true })
+    return this.#files.remove(join(this.path, name))
   }
 
   /** The secret of the first ACL token of a new cluster. */
@@ -127,6 +141,6 @@ export class EnrollmentFolder {
 
   async #replace(name: string, text: string, mode: number): Promise<void> {
     if ((await this.read(name)) === text) return
-    await writeWholeFile(join(this.path, name), text, { mode, owner: this.#owner })
+    await this.#files.write(join(this.path, name), text, { mode })
   }
 }

@@ -4,6 +4,7 @@ import { tuneV8AfterStart } from '../../host/process/v8-flags.ts'
 import { WATCHDOG } from '../../host/process/watchdog-name.ts'
 import { WORKER_MARKER } from '../../host/workers/marker.ts'
 import { PROGRAM } from '../../host/x509/program.ts'
+import { USER_HELPER } from '../as-user/name.ts'
 import type * as main from '../main.ts'
 import { builtCodeCache, type CodeCache, userCodeCache } from './code-cache.ts'
 import { makeLoader } from './loader.ts'
@@ -20,9 +21,10 @@ function openPack(file: string): Pack {
   return isSea() ? packInMemory(Buffer.from(getRawAsset(file) as ArrayBuffer)) : packOnDisk(`${__dirname}/${file}`)
 }
 
-/** The signer and the watchdog of `consul lock` are child processes, and read workers are threads, of this program. */
+/** Read workers are threads of this program, and the other helpers are child processes. */
 function entryOf(firstArgument: string | undefined): keyof typeof ENTRIES {
   if (firstArgument === PROGRAM && process.send !== undefined) return 'signer'
+  if (firstArgument === USER_HELPER && process.send !== undefined) return 'user'
   if (firstArgument === WATCHDOG) return 'watchdog'
   const isWorker = firstArgument === WORKER_MARKER && !process.getBuiltinModule('node:worker_threads').isMainThread
   return isWorker ? 'worker' : 'main'

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { type ConfigSources, loadConfig } from '../../agent/config/build.ts'
 import { RENAMED } from '../../agent/config/input/deprecated-names.ts'
-import { type ConfigDisk, nodeConfigDisk, readSources } from '../../agent/config/input/files.ts'
+import { type ConfigDisk, readSources } from '../../agent/config/input/files.ts'
 import { type Setting, type Settings, settingAt } from '../../agent/config/input/settings.ts'
 import { type Gathered, gatherSettings } from '../../agent/config/input/sources.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
@@ -21,11 +21,13 @@ export type PlannedFiles = Record<string, string>
 export class ConfigDirectory {
   readonly path: string
   readonly #host: Host
+  readonly #disk: ConfigDisk
   readonly #existing: Gathered
 
   /** @throws ConfigError if the files cannot be read */
-  constructor(host: Host, path: string) {
+  constructor(host: Host, path: string, disk: ConfigDisk) {
     this.path = path
+    this.#disk = disk
     this.#host = host
     const sources = this.#sources({})
     this.#existing = gatherSettings(sources, sources.disk)
@@ -50,7 +52,7 @@ export class ConfigDirectory {
   origin(key: string): string {
     const { sources } = readSources([this.path], '', this.#sources({}).disk)
     for (const { name } of sources.reverse()) {
-      const { given } = gatherSettings({ args: [`-config-file=${name}`] }, nodeConfigDisk)
+      const { given } = gatherSettings({ args: [`-config-file=${name}`] }, this.#disk)
       const spelling = given.includes(key) ? key : given.find((each) => RENAMED.get(each) === key)
       if (spelling !== undefined) return `${name} sets ${spelling}`
     }
@@ -77,12 +79,12 @@ export class ConfigDirectory {
     const isPlanned = (path: string) => planned.has(resolve(path))
     const isThis = (path: string) => resolve(path) === this.path
     const disk: ConfigDisk = {
-      kind: (path) => (isPlanned(path) ? 'file' : isThis(path) ? 'folder' : nodeConfigDisk.kind(path)),
-      resolve: (path) => (isPlanned(path) ? path : nodeConfigDisk.resolve(path)),
-      read: (path) => planned.get(resolve(path)) ?? nodeConfigDisk.read(path),
-      list(path) {
-        if (!isThis(path)) return nodeConfigDisk.list(path)
-        const present = existsSync(path) ? nodeConfigDisk.list(path) : []
+      kind: (path) => (isPlanned(path) ? 'file' : isThis(path) ? 'folder' : this.#disk.kind(path)),
+      resolve: (path) => (isPlanned(path) ? path : this.#disk.resolve(path)),
+      read: (path) => planned.get(resolve(path)) ?? this.#disk.read(path),
+      list: (path) => {
+        if (!isThis(path)) return this.#disk.list(path)
+        const present = existsSync(path) ? this.#disk.list(path) : []
         const added = [...planned.keys()].filter((each) => isThis(dirname(each))).map((each) => basename(each))
         return [...present.filter((name) => !OUR_FILES.includes(name)), ...added]
       },

@@ -4,21 +4,22 @@
  * repeated. Each decision is tried out on files in memory, so that a mistake shows before a join token is used.
  */
 import { existsSync, statSync } from 'node:fs'
-import { chown, mkdir, readdir, rm } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { join, resolve } from 'node:path'
 import { AGENT_FILE, CA_FILE } from '../../agent/config/blocks/enrollment.ts'
-import { nodeConfigDisk } from '../../agent/config/input/files.ts'
+import { type ConfigDisk, nodeConfigDisk } from '../../agent/config/input/files.ts'
 import { settingAt } from '../../agent/config/input/settings.ts'
 import { gatherSettings } from '../../agent/config/input/sources.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { issueCertificate, serverNames } from '../../agent/enrollment/certificate.ts'
-import { EnrollmentFolder, type NodeState } from '../../agent/enrollment/folder.ts'
+import { EnrollmentFolder, type FolderFiles, type NodeState, OWN_FILES } from '../../agent/enrollment/folder.ts'
 import { nodeTokenSecret, randomHex, SECRET_BYTES } from '../../agent/enrollment/secrets.ts'
 import { attempt } from '../../base/attempt.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { type FileOwner, isPartialFile, writeWholeFile } from '../../host/disk/whole-file.ts'
+import { type FileOwner, isPartialFile } from '../../host/disk/whole-file.ts'
 import type { Host } from '../../host/host.ts'
+import { isRoot } from '../../host/process/accounts.ts'
 import { makeAgentCa, makeServerCertificate } from '../../host/x509/agent-ca.ts'
 import { certificatesIn } from '../../host/x509/der.ts'
 import { parseCertificate } from '../../host/x509/parse.ts'
@@ -44,6 +45,7 @@ import {
   VAULT_DIRS,
 } from './config-text.ts'
 import { checkOwnAddresses } from './own-address.ts'
+import { rootConfigDisk, rootFiles } from './root-files.ts'
 
 const FOLDER = 'cluster'
 const CREDENTIAL_FILE = 'credential'
@@ -115,7 +117,8 @@ export class Machine {
   readonly folder: EnrollmentFolder
   readonly #host: Host
   readonly #flags: MachineFlags
-  readonly #owner: FileOwner | undefined
+  readonly #configDisk: ConfigDisk = isRoot() ? rootConfigDisk() : nodeConfigDisk
+  readonly #disk: FolderFiles
   /** The configuration without the files of this command. */
   readonly existing: ConfigDirectory
   /** The settings that are decided so far. */
@@ -133,7 +136,7 @@ export class Machine {
     this.#flags = flags
     const fallback = env.CONSUL_CONFIG_DIR || firstExisting(IMAGE_CONFIG_DIR, SYSTEM_CONFIG_DIR)
     this.configDir = resolve(flags['config-dir'] || fallback)
-    this.existing = new ConfigDirectory(host, this.configDir)
+    this.existing = new ConfigDirectory(host, this.configDir, this.#configDisk)
     const data = flags['data-dir']
     if (data) this.require({ data_dir: resolve(data) })
     else this.suggest({ data_dir: env.CONSUL_DATA_DIR || firstExisting('/consul/data', '/opt/consul') })
@@ -141,8 +144,9 @@ export class Machine {
     else this.suggest({ node_name: host.hostname() })
     if (flags.bind) this.require({ bind_addr: flags.bind })
     if (flags.advertise) this.require({ advertise_addr: flags.advertise })
-    this.#owner = ownerForRoot([join(this.configDir, FOLDER), this.configDir, this.dataDir])
-    this.folder = new EnrollmentFolder(join(this.configDir, FOLDER), this.#owner)
+    const directories = [join(this.configDir, FOLDER), this.configDir, this.dataDir]
+    this.#disk = isRoot() ? rootFiles(ownerForRoot(directories)) : OWN_FILES
+    this.folder = new EnrollmentFolder(join(this.configDir, FOLDER), this.#disk)
   }
 
   get dataDir(): string {
@@ -254,10 +258,7 @@ export class Machine {
     if (!this.#flags['skip-network-check'])
       this.#addressWarning = await checkOwnAddresses(this.#host, config, isContainer)
     if (earlier !== undefined) return earlier.Claim
-    for (const path of [this.configDir, this.folder.path]) {
-      const isNew = (await mkdir(path, { recursive: true, mode: 0o755 })) !== undefined
-      if (isNew && this.#owner !== undefined) await chown(path, this.#owner.uid, this.#owner.gid)
-    }
+    for (const path of [this.configDir, this.folder.path]) await this.#disk.makeFolder(path)
     return { ...fresh, Credential: await this.folder.secret(CREDENTIAL_FILE, () => fresh.Credential) }
   }
 
@@ -277,16 +278,16 @@ export class Machine {
     for (const [name, text] of Object.entries(this.#files())) {
       const path = join(this.configDir, name)
       // If the first exists, it is from a run that failed just after writing it.
-      await writeWholeFile(path, text, { mode: 0o600, owner: this.#owner, isExclusive: name !== OWN_KEYS_FILE })
+      await this.#disk.write(path, text, { mode: 0o600, isExclusive: name !== OWN_KEYS_FILE })
       paths.unshift(path)
     }
-    await rm(join(this.folder.path, CREDENTIAL_FILE), { force: true })
+    await this.folder.remove(CREDENTIAL_FILE)
     return { paths, warnings }
   }
 
   /** That of a machine which has been set up. */
   enrolledDatacenter(): string {
-    const { settings } = gatherSettings({ args: [`-config-dir=${this.configDir}`] }, nodeConfigDisk)
+    const { settings } = gatherSettings({ args: [`-config-dir=${this.configDir}`] }, this.#configDisk)
     return String(settingAt(settings, 'datacenter')).toLowerCase()
   }
 
@@ -355,7 +356,7 @@ export class Machine {
   #defaultNames(node: string): string[] {
     const { existing } = this
     const file = existing.get('tls.internal_rpc.cert_file') ?? existing.get('tls.defaults.cert_file') ?? ''
-    const own = attempt(() => certificatesIn(nodeConfigDisk.read(String(file)))[0])
+    const own = attempt(() => certificatesIn(this.#configDisk.read(String(file)))[0])
     if (own === undefined) return existing.isSet('proconsul.enrollment.names') ? [] : [node]
     const { dns = [], ip = [] } = parseCertificate(own).names ?? {}
     return [...dns, ...ip.map(addressText).filter((address) => isIP(address) !== 0)]
@@ -388,7 +389,6 @@ function addressText(bytes: Uint8Array): string {
  * The agent must be able to read and replace what root writes, so it goes to the user who owns one of its directories.
  */
 function ownerForRoot(directories: readonly string[]): FileOwner | undefined {
-  if (process.getuid?.() !== 0) return undefined
   const owner = directories.map((path) => statSync(path, { throwIfNoEntry: false })).find((stat) => stat?.uid)
   return owner && { uid: owner.uid, gid: owner.gid }
 }

@@ -83,7 +83,7 @@ The exit code is 0 if no feature in use would be lost, and 2 if one would be or 
 
 The old directory is not modified. To roll back, return all servers to their old directories together, which restores the state at the time of the migration. Never roll back a single server, because it has acknowledged writes since then.
 
-The new directory must be empty or not exist. Run this command as root or as the owner of the old directory. When run as root, the new files belong to the owner of the new directory, or of the old one if the new one does not exist.`,
+The new directory must be empty or not exist. Run this command as root or as the owner of the old directory. When run as root, it reads the old directory with the rights of the user who owns the data. The new files belong to the owner of the new directory, or to that user if the new one does not exist.`,
     flags: [
       boolFlag('nested', 'Allow NEW_DATA_DIR directly inside OLD_DATA_DIR, as on a volume that holds only that.'),
     ],
@@ -97,6 +97,7 @@ The new directory must be empty or not exist. Run this command as root or as the
       const { interruptible } = await import('../interrupt.ts')
       const { progressLines, migrationSummary } = await import('../migrate/data.ts')
       const { migrateDataDir } = await import('../../agent/operations/migrate/migrate.ts')
+      const { isRoot } = await import('../../host/process/accounts.ts')
       const { makeLog } = await import('../../base/logging/log.ts')
       const log = makeLog(
         'migrate',
@@ -106,9 +107,11 @@ The new directory must be empty or not exist. Run this command as root or as the
       const progress = progressLines(io.out, () => performance.now())
       let interrupted = () => false
       try {
-        const result = await interruptible((signal) => {
+        const result = await interruptible(async (signal) => {
           interrupted = () => signal.aborted
-          return migrateDataDir({ from, to, nested, log, progress, signal })
+          if (!isRoot()) return migrateDataDir({ from, to, nested, log, progress, signal })
+          const { migrateAsRoot } = await import('../migrate/as-root.ts')
+          return migrateAsRoot({ from, to, nested }, { signal, print: io.out })
         })
         io.out(migrationSummary(result, from, to))
         return 0

@@ -81,12 +81,8 @@ async function asRoot(
   if (process.getuid?.() !== 0) return fail(io, 'Run this as root')
   const [{ inSession }, { chooseUnit }] = await Promise.all([import('./session.ts'), import('./inspect.ts')])
   const timeoutMs = flags.timeout === undefined ? TIMEOUT_MS : flags.timeout / NANOS_PER_MS
-  // The command later changes into the agent's working directory.
-  const http = { ...flags }
-  for (const name of ['ca-file', 'ca-path', 'client-cert', 'client-key'] as const)
-    if (flags[name]) http[name] = resolve(flags[name])
   try {
-    const options = { io, http, timeoutMs, force: flags.force === true }
+    const options = { io, http: flags, timeoutMs, force: flags.force === true }
     return await inSession(options, async (session) => run(session, await chooseUnit(flags.unit, session.host)))
   } catch (error) {
     return fail(io, `Error migrating: ${messageOf(error)}`)

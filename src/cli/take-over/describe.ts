@@ -1,4 +1,5 @@
 /** The texts that tell an operator what a take-over will do, and how to undo it. */
+import { shellWord } from '../kv/display.ts'
 import type { Plan } from './facts.ts'
 import { DEFAULT_UNIT, dropInFile, savedExecutable, settingsFile } from './paths.ts'
 
@@ -27,7 +28,7 @@ export function describePlan(plan: Plan): string {
 }
 
 export function wayBack({ unit, isServer }: Plan): string {
-  const command = `consul migrate go-back${unit === DEFAULT_UNIT ? '' : ` -unit=${unit}`}`
+  const command = `consul migrate go-back${unit === DEFAULT_UNIT ? '' : ` -unit=${shellWord(unit)}`}`
   if (!isServer) return `To return to Consul: ${command}`
   return `To return this server to Consul while the others run: ${command} -data=empty
 To return all servers to the data that Consul had, which loses all later writes: stop all of them, and then run on each: ${command} -data=old`

@@ -1,4 +1,7 @@
 /** What a take-over knows of a machine (inspect.ts), and what it plans to do there (plan.ts). */
+import type { User } from '../../host/process/accounts.ts'
+import type { OldData } from '../as-user/data.ts'
+import type { ProgramKind } from '../as-user/program.ts'
 import type { Directive, Environment } from './unit-file.ts'
 
 export interface Request {
@@ -52,7 +55,7 @@ export interface RunningAgent {
   args: string[]
   env: Environment
   workingDirectory: string
-  owner: Owner
+  owner: User
   /** The path of its executable, at which another file may be by now. */
   path: string
   /** The device and inode of its executable. */
@@ -65,11 +68,6 @@ export interface RunningAgent {
   hasFileCapability: boolean
 }
 
-export interface Owner {
-  uid: number
-  gid: number
-}
-
 /** All that an agent's configuration depends on. */
 export type Invocation = Pick<RunningAgent, 'args' | 'env' | 'workingDirectory'>
 
@@ -78,7 +76,7 @@ export interface Launch extends Invocation {
   /** Without links resolved. */
   executable: string
   /** Undefined if the unit's user does not exist. */
-  owner: Owner | undefined
+  owner: User | undefined
   /** The unit runs a script, which runs the agent. */
   isWrapped: boolean
 }
@@ -95,6 +93,11 @@ export interface AgentSettings {
 }
 
 export interface Executable {
+  kind: ProgramKind
+  /** The agent's user can put another file at its path. */
+  isReplaceable: boolean
+  /** The running agent's executable is Consul, and no user could change it who cannot also change this file. */
+  mayCopyRunning: boolean
   /** Undefined if there is no such file. */
   fileId: string | undefined
   /** Undefined unless it is Proconsul. */
@@ -105,19 +108,16 @@ export interface Executable {
   package: string | undefined
 }
 
-export interface OldDirectory {
-  path: string
-  realPath: string
-  content: 'server' | 'client' | 'proconsul' | 'nothing'
-  /** The newest change of the files that a running Consul writes. */
-  changedAt: number
-  bytes: number
-  device: number
+export interface OldDirectory extends OldData {
+  /** The user with whose rights it is read. */
+  user: User
 }
 
 export interface NewDirectory {
   path: string
   content: 'proconsul' | 'other' | 'nothing'
+  /** Set if a user's link leads to a directory that is not that user's. */
+  linkProblem?: string
   freeBytes: number
   device: number
 }
@@ -130,13 +130,17 @@ export interface Plan {
   newDir: string
   /** The new directory has the data of an earlier take-over. */
   movesNewDirAside: boolean
-  owner: Owner
+  owner: User
+  /** The user of the old directory. By default, `owner`. */
+  oldUser?: User
   executable: string
   /** Undefined if the executable is Proconsul already. */
   install: { how: 'link' | 'copy'; from: string } | undefined
   /** Where Consul's executable is saved from. */
   save: 'file' | 'process' | 'saved' | 'nowhere'
   consulPid: number | undefined
+  /** Identifies the executable of that process. */
+  consulFileId?: string | undefined
   wasEnabled: boolean
   hasSystemd: boolean
   isPackagedUnit: boolean

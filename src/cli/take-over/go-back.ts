@@ -1,16 +1,17 @@
 /** `consul migrate go-back`: returns a service that was taken over to Consul. It can be run again if it is interrupted. */
 import { existsSync } from 'node:fs'
-import { join } from 'node:path'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { splitHostPort } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { asUser } from '../as-user/run.ts'
 import { fail } from '../command.ts'
 import { wayBack } from './describe.ts'
+import { oldUserOf } from './directories.ts'
 import type { TakeOverRecord } from './facts.ts'
 import * as files from './files.ts'
 import { healthOnceStarted } from './health.ts'
-import { configuredPaths, findLaunch, loadAgentConfig } from './launch.ts'
+import { findLaunch, loadAgentConfig } from './launch.ts'
 import { savedExecutable } from './paths.ts'
 import { readRecord, removeRecord } from './record.ts'
 import { productOf, rollBack, startConsul, stopProconsul } from './roll-back.ts'
@@ -41,28 +42,33 @@ export async function goBack(session: Session, name: string, data: ServerData | 
   // An earlier run may have got as far as starting Consul.
   const isConsul = productOf(plan.unit) === 'consul'
   if (plan.isServer && data === undefined && !isConsul) return fail(io, `A server needs -data.\n${wayBack(plan)}`)
-  const launch = (await findLaunch(service, undefined)) ?? record.launch
-  const health = healthOnceStarted(session, launch)
+  const found = await findLaunch(service, undefined)
+  const launch = found ?? record.launch
+  // The records of 0.6.0 lack the groups that the unit adds.
+  const user = found?.owner?.uid === plan.owner.uid ? { ...found.owner, ...plan.owner } : plan.owner
+  const health = healthOnceStarted(session, launch, user)
   const problem = async () => (await health.get()).problem()
   let staysStopped = false
   try {
     // A client agent whose API this command cannot use now would seem unhealthy afterwards too.
     const canAsk = plan.isServer || (await problem().catch(() => false)) !== false
     if (!isConsul) {
-      await checkConsul(record, configuredPaths(launch).configPaths)
+      await checkConsul(record, (await asUser(user, 'configuredPaths', launch)).configPaths)
       if (plan.isServer && data === 'old') {
         const servers = await health.get().then(({ servers }) => servers, ignore)
         staysStopped = !(await checkAllStopped(session, record, servers)).isAlone
       }
       if (plan.isServer && data === 'empty') {
         const { servers } = await health.get()
-        if (servers !== undefined) await retire(session, record, loadAgentConfig(launch, session.host), servers)
+        if (servers !== undefined)
+          await retire(session, record, await loadAgentConfig(launch, user, session.host), servers)
       }
       await stopProconsul(session, plan)
-      const raft = join(plan.oldDir, 'raft')
-      if (plan.isServer && data === 'empty' && existsSync(raft)) io.out(`Moved ${raft} to ${files.moveAside(raft)}`)
+      const startsEmpty = plan.isServer && data === 'empty'
+      const aside = startsEmpty ? await asUser(oldUserOf(plan), 'setRaftAside', plan.oldDir) : undefined
+      if (aside !== undefined) io.out(`Moved ${plan.oldDir}/raft to ${aside}`)
     }
-    files.switchToConsul(plan)
+    await files.switchToConsul(plan)
     if (staysStopped) await release(plan)
     else await startConsul(session, plan, async () => (session.force || !canAsk ? undefined : problem()))
     await removeRecord(plan.unit)

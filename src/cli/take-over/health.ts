@@ -5,6 +5,7 @@ import { joinHostPort, socketPath } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { readKeyPair } from '../../client/credentials.ts'
 import { ANY_IPV4, isWildcard } from '../../host/net/wildcard.ts'
+import type { User } from '../../host/process/accounts.ts'
 import { ownApi } from '../agent/own-api.ts'
 import { agentClient } from '../client.ts'
 import type { Invocation } from './facts.ts'
@@ -39,11 +40,15 @@ export async function openHealth(session: Session, config: RuntimeConfig): Promi
 }
 
 /** A unit may write the configuration as it starts, so that is loaded when the agent is first asked. */
-export function healthOnceStarted(session: Session, launch: Invocation): { get(): Promise<Health>; close(): void } {
+export function healthOnceStarted(
+  session: Session,
+  launch: Invocation,
+  user: User,
+): { get(): Promise<Health>; close(): void } {
   let health: Health | undefined
   return {
     async get() {
-      health ??= await openHealth(session, loadAgentConfig(launch, session.host))
+      health ??= await openHealth(session, await loadAgentConfig(launch, user, session.host))
       return health
     },
     close: () => health?.close(),

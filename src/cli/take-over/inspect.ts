@@ -1,26 +1,30 @@
-/** Gathers the facts of this machine for the planner. It changes nothing. */
-import { existsSync, readdirSync, readFileSync, realpathSync, statfsSync, statSync } from 'node:fs'
-import { dirname, join, resolve } from 'node:path'
+/** Gathers the facts of this machine for the planner. It changes nothing, and runs none of the operator's programs. */
+import { closeSync, constants, openSync, readFileSync, statSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { isSea } from 'node:sea'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { PROCONSUL_VERSION } from '../../agent/config/version.ts'
 import { attempt } from '../../base/attempt.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { fileIdOf } from '../../host/consul-data/process-files.ts'
-import { LAYOUT_FILE } from '../../host/disk/layout.ts'
 import type { Host } from '../../host/host.ts'
+import { NOBODY, type User } from '../../host/process/accounts.ts'
+import { identifyProgram } from '../as-user/program.ts'
+import { asUser } from '../as-user/run.ts'
+import { userOfData } from '../migrate/as-root.ts'
+import { inspectNewDir } from './directories.ts'
+import { isReplaceableBy } from './executable.ts'
 import type {
   AgentSettings,
   Executable,
   Facts,
   Invocation,
   Launch,
-  NewDirectory,
   OldDirectory,
   Request,
   RunningAgent,
 } from './facts.ts'
-import { configuredPaths, findLaunch, loadAgentConfig, proconsulVersionOf } from './launch.ts'
+import { findLaunch, loadAgentConfig } from './launch.ts'
 import {
   DEFAULT_UNIT,
   defaultDataDir,
@@ -34,10 +38,7 @@ import { runningAgents } from './processes.ts'
 import { allRecords, readRecord } from './record.ts'
 import { readService, runProgram } from './systemd.ts'
 
-const SERVER_FILES = ['raft/raft.db', 'raft/wal']
-const GOSSIP_FILE = 'serf/local.snapshot'
-/** The directories that are converted, and can be large. Others may hold an operator's backups. */
-const CONVERTED = ['raft', 'services', 'checks']
+const WRITABLE_BY_OTHERS = 0o022
 const UNPRIVILEGED_PORT_MIN = 1024
 
 /** Without a name: the unit of an unfinished take-over, else that of the only Consul agent, else `consul`. */
@@ -71,26 +72,27 @@ export async function inspect(name: string, request: Request, host: Host): Promi
   const running = ownAgent({ agents, service })
   const record = readRecord(unit)
   const launch = await findLaunch(service, running)
-  const load = (from: Invocation) => settingsOf(loadAgentConfig(from, host))
+  const user = launch?.owner ?? record?.plan.owner ?? NOBODY
+  const load = async (from: Invocation) => settingsOf(await loadAgentConfig(from, user, host))
   let config: Facts['config'] = 'its arguments are unknown'
   try {
-    if (launch !== undefined) config = load(launch)
+    if (launch !== undefined) config = await load(launch)
   } catch (error) {
     config = messageOf(error).trim()
   }
   const hasOtherArgs = running?.product === 'consul' && running.args.join('\0') !== launch?.args.join('\0')
-  const configured = launch && configuredPaths(launch).dataDir
+  const configured = launch && (await asUser(user, 'configuredPaths', launch)).dataDir
   return {
     service,
     agents,
     record,
     launch,
     config,
-    runningConfig: hasOtherArgs ? attempt(() => load(running)) : undefined,
+    runningConfig: hasOtherArgs ? await load(running).catch(() => undefined) : undefined,
     settingsChangedAt: attempt(() => statSync(settingsFile(unit)).mtimeMs),
-    executable: launch && (await inspectExecutable(launch)),
+    executable: launch && (await inspectExecutable(launch, user, running)),
     self: findSelf(),
-    oldDir: findOldDir(request.oldDir, configured ?? record?.plan.oldDir, running),
+    oldDir: await findOldDir(request.oldDir, configured ?? record?.plan.oldDir, running, user),
     newDir: inspectNewDir(request.newDir ?? defaultDataDir(unit)),
     unprivilegedPortMin:
       attempt(() => Number(readFileSync('/proc/sys/net/ipv4/ip_unprivileged_port_start', 'utf8'))) ??
@@ -117,18 +119,43 @@ function settingsOf({
   }
 }
 
-async function inspectExecutable({ executable: path, owner }: Launch): Promise<Executable> {
+async function inspectExecutable(
+  { executable: path }: Launch,
+  user: User,
+  running: RunningAgent | undefined,
+): Promise<Executable> {
   const output = (program: string, ...args: string[]) => runProgram(program, args).catch(() => '')
-  const [proconsulVersion, dpkg, rpm] = await Promise.all([
-    proconsulVersionOf(path, owner),
+  const [kind, dpkg, rpm] = await Promise.all([
+    asUser(user, 'identifyProgram', path),
     output('dpkg-query', '--search', path),
     output('rpm', '--query', '--queryformat=%{NAME}', '--file', path),
   ])
+  const [fileId, savedFileId] = [fileIdOf(path), fileIdOf(savedExecutable(path))]
+  const runsAnotherFile = running?.product === 'consul' && ![fileId, savedFileId].includes(running.fileId)
+  const version = kind === 'proconsul' ? await runProgram(path, ['version'], user).catch(() => '') : ''
   return {
-    fileId: fileIdOf(path),
-    savedFileId: fileIdOf(savedExecutable(path)),
-    proconsulVersion,
+    kind,
+    fileId,
+    savedFileId,
+    isReplaceable: isReplaceableBy(user, path),
+    mayCopyRunning: runsAnotherFile && mayCopyExecutable(running, path),
+    proconsulVersion: /^Proconsul v(\S+)/m.exec(version)?.[1],
     package: /^([^\s:]+): /m.exec(dpkg)?.[1] ?? (rpm || undefined),
+  }
+}
+
+/** Going back installs the copy at `path`, where root may run it. */
+function mayCopyExecutable({ pid, fileId }: RunningAgent, path: string): boolean {
+  const owners = [0, attempt(() => statSync(path).uid)]
+  const fd = attempt(() => openSync(`/proc/${pid}/exe`, 'r'))
+  if (fd === undefined) return false
+  try {
+    const held = `/proc/self/fd/${fd}`
+    const { uid, gid, mode } = statSync(held)
+    const isProtected = owners.includes(uid) && (mode & (gid === 0 ? constants.S_IWOTH : WRITABLE_BY_OTHERS)) === 0
+    return fileIdOf(held) === fileId && isProtected && identifyProgram(held) === 'consul'
+  } finally {
+    closeSync(fd)
   }
 }
 
@@ -139,47 +166,24 @@ function findSelf(): Facts['self'] {
   return { path: process.execPath, install: process.execPath === PACKAGED_EXECUTABLE ? 'link' : 'copy', version }
 }
 
-function findOldDir(
+/** A path from the agent's configuration or process is read as the agent's user, so it opens nobody else's data. */
+async function findOldDir(
   given: string | undefined,
   configured: string | undefined,
   running: RunningAgent | undefined,
-): OldDirectory | undefined {
+  agentUser: User,
+): Promise<OldDirectory | undefined> {
+  async function inspectOldDir(path: string): Promise<OldDirectory> {
+    const isNamedByRoot = path === given || USUAL_DATA_DIRS.includes(path)
+    const owner = (isNamedByRoot && attempt(() => userOfData(path))) || agentUser
+    const user = [0, owner.uid].includes(agentUser.uid) ? agentUser : owner
+    return { ...(await asUser(user, 'inspectOldDir', path)), user }
+  }
   if (given !== undefined) return inspectOldDir(given)
   const inUse = running?.product === 'consul' ? running.dataDir : undefined
-  const paths = [configured, inUse, ...USUAL_DATA_DIRS].filter((path) => path !== undefined)
-  return paths.map(inspectOldDir).find(({ content }) => content !== 'nothing')
-}
-
-export function inspectOldDir(path: string): OldDirectory {
-  const has = (name: string) => existsSync(join(path, name))
-  const written = [...SERVER_FILES, GOSSIP_FILE].flatMap((name) => filesIn(join(path, name)))
-  const consulContent = SERVER_FILES.some(has) ? 'server' : has(GOSSIP_FILE) ? 'client' : 'nothing'
-  return {
-    path,
-    realPath: attempt(() => realpathSync(path)) ?? path,
-    content: has(LAYOUT_FILE) ? 'proconsul' : consulContent,
-    changedAt: written.reduce((newest, { mtimeMs }) => Math.max(newest, mtimeMs), 0),
-    bytes: CONVERTED.flatMap((name) => filesIn(join(path, name))).reduce((sum, { size }) => sum + size, 0),
-    device: attempt(() => statSync(path).dev) ?? 0,
+  for (const path of new Set([configured, inUse, ...USUAL_DATA_DIRS].filter((each) => each !== undefined))) {
+    const found = await inspectOldDir(path)
+    if (found.content !== 'nothing') return found
   }
-}
-
-/** A file, or a directory with all that is in it. Consul may delete a file meanwhile. */
-function filesIn(path: string): { size: number; mtimeMs: number }[] {
-  const names = attempt(() => readdirSync(path, { recursive: true, encoding: 'utf8' })) ?? []
-  return ['', ...names].flatMap((name) => attempt(() => statSync(join(path, name))) ?? [])
-}
-
-function inspectNewDir(path: string): NewDirectory {
-  let existing = path
-  while (!existsSync(existing)) existing = dirname(existing)
-  const listed = existing === path ? (attempt(() => readdirSync(path)) ?? [path]) : []
-  const names = listed.filter((name) => name !== 'lost+found')
-  const { bavail, bsize } = statfsSync(existing)
-  return {
-    path,
-    content: names.includes(LAYOUT_FILE) ? 'proconsul' : names.length > 0 ? 'other' : 'nothing',
-    freeBytes: bavail * bsize,
-    device: statSync(existing).dev,
-  }
+  return undefined
 }

@@ -1,14 +1,13 @@
 /** Works out how a service starts its agent, and loads that agent's configuration. */
-import { closeSync, existsSync, openSync, readFileSync, readSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { isAbsolute, resolve } from 'node:path'
-import { loadConfig } from '../../agent/config/build.ts'
-import { nodeConfigDisk } from '../../agent/config/input/files.ts'
-import { gatherSettings } from '../../agent/config/input/sources.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { attempt } from '../../base/attempt.ts'
 import { fileIdOf } from '../../host/consul-data/process-files.ts'
 import type { Host } from '../../host/host.ts'
-import type { Invocation, Launch, Owner, RunningAgent, Service } from './facts.ts'
+import { groupsOf, NOBODY, type User } from '../../host/process/accounts.ts'
+import { asUser } from '../as-user/run.ts'
+import type { Invocation, Launch, RunningAgent, Service } from './facts.ts'
 import { settingsFile } from './paths.ts'
 import { runProgram } from './systemd.ts'
 import {
@@ -30,8 +29,9 @@ const PROGRAM_FOLDERS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr
 export async function findLaunch(service: Service, running: RunningAgent | undefined): Promise<Launch | undefined> {
   const consul = running?.product === 'consul' ? running : undefined
   const direct = directInvocation(service, consul?.env ?? {})
-  const owner = consul?.owner ?? (await ownerOf(service))
-  const isWrapper = direct !== undefined && consul !== undefined && (await isForeignScript(direct.executable, owner))
+  const owner = await agentUserOf(service, consul)
+  const isScript = async (path: string) => (await asUser(owner ?? NOBODY, 'identifyProgram', path)) === 'script'
+  const isWrapper = direct !== undefined && consul !== undefined && (await isScript(direct.executable))
   if (direct !== undefined && !isWrapper) return { ...direct, owner, isWrapped: false }
   if (consul === undefined) return undefined
   const { args, env, workingDirectory } = consul
@@ -47,6 +47,7 @@ function directInvocation(
   for (const value of valuesOf(directives, 'Environment'))
     env = { ...env, ...environmentOf(splitWords(withoutSpecifiers(value) ?? value)) }
   for (const path of valuesOf(directives, 'EnvironmentFile').map((value) => value.replace(/^-/, ''))) {
+    // systemd too reads these files as root, for the agent.
     const text = attempt(() => readFileSync(path, 'utf8')) ?? ''
     env = { ...env, ...parseEnvironmentFile(path === settingsFile(unit) ? withoutDataDir(text) : text) }
   }
@@ -65,52 +66,35 @@ function startedPath({ pid, path, env, fileId, workingDirectory }: RunningAgent)
   return folders.map((folder) => resolve(folder, argv0)).find((each) => fileIdOf(each) === fileId) ?? path
 }
 
-async function isForeignScript(path: string, user: Owner | undefined): Promise<boolean> {
-  const start = Buffer.alloc(2)
-  attempt(() => {
-    const fd = openSync(path, 'r')
-    readSync(fd, start)
-    closeSync(fd)
-  })
-  return start.toString() === '#!' && (await proconsulVersionOf(path, user)) === undefined
+/** The agent's user controls its processes, so those count only if the unit starts as root and may change its user. */
+async function agentUserOf(service: Service, consul: RunningAgent | undefined): Promise<User | undefined> {
+  const ofUnit = await userOfUnit(service)
+  if (consul === undefined) return ofUnit
+  const ignoresUser = /^[-@:]*[+!]/.test(settingOf(service.directives, 'ExecStart'))
+  const startsAsRoot = ofUnit?.uid === 0 || ignoresUser
+  return startsAsRoot || consul.owner.uid === ofUnit?.uid ? consul.owner : ofUnit
 }
 
-/** @returns undefined if the program is not Proconsul */
-export async function proconsulVersionOf(path: string, user: Owner | undefined): Promise<string | undefined> {
-  if (user === undefined) return undefined
-  const output = await runProgram(path, ['version'], user).catch(() => '')
-  return /^Proconsul v(\S+)/m.exec(output)?.[1]
-}
-
-async function ownerOf({ directives }: Service): Promise<Owner | undefined> {
+async function userOfUnit({ directives }: Service): Promise<User | undefined> {
   const fields = async (table: string, name: string) =>
-    (await runProgram('getent', [table, name]).catch(() => undefined))?.split(':')
+    (await runProgram('getent', [table, '--', name]).catch(() => undefined))?.split(':')
+  const groupId = async (name: string) => (await fields('group', name))?.[2]
   const group = settingOf(directives, 'Group')
   const user = await fields('passwd', settingOf(directives, 'User') || 'root')
-  const gid = group === '' ? user?.[3] : (await fields('group', group))?.[2]
-  return user === undefined || gid === undefined ? undefined : { uid: Number(user[2]), gid: Number(gid) }
+  const gid = group === '' ? user?.[3] : await groupId(group)
+  if (user === undefined || gid === undefined) return undefined
+  const uid = Number(user[2])
+  const added = await Promise.all(valuesOf(directives, 'SupplementaryGroups').flatMap(splitWords).map(groupId))
+  return { uid, gid: Number(gid), groups: [...groupsOf(uid), ...added.filter((id) => id !== undefined).map(Number)] }
 }
 
-/** @throws ConfigError */
-export function loadAgentConfig(invocation: Invocation, host: Pick<Host, 'hostname' | 'interfaces'>): RuntimeConfig {
-  const introToken = invocation.env.CONSUL_INTRO_TOKEN
-  const sources = { args: invocation.args, hostname: host.hostname(), interfaces: host.interfaces() }
-  return inDirectoryOf(invocation, () => loadConfig({ ...sources, ...(introToken && { introToken }) }).config)
-}
-
-/** Reads the files without validating them, so it works for a configuration that only Consul accepts. */
-export function configuredPaths(invocation: Invocation): { dataDir?: string; configPaths: string[] } {
-  const { args, workingDirectory } = invocation
-  const found = attempt(() => inDirectoryOf(invocation, () => gatherSettings({ args }, nodeConfigDisk)))
-  const dataDir = found?.settings.data_dir
-  return {
-    configPaths: (found?.paths ?? []).map((path) => resolve(workingDirectory, path)),
-    ...(typeof dataDir === 'string' && dataDir !== '' && { dataDir: resolve(workingDirectory, dataDir) }),
-  }
-}
-
-/** The agent's relative paths start there. This command has resolved its own by then. */
-function inDirectoryOf<T>({ workingDirectory }: Invocation, read: () => T): T {
-  process.chdir(existsSync(workingDirectory) ? workingDirectory : '/')
-  return read()
+/** @throws Error if the agent's user cannot load it */
+export function loadAgentConfig(
+  { args, env, workingDirectory }: Invocation,
+  user: User,
+  host: Pick<Host, 'hostname' | 'interfaces'>,
+): Promise<RuntimeConfig> {
+  const introToken = env.CONSUL_INTRO_TOKEN
+  const request = { args, workingDirectory, hostname: host.hostname(), interfaces: host.interfaces() }
+  return asUser(user, 'loadAgentConfig', { ...request, ...(introToken && { introToken }) })
 }

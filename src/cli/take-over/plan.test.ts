@@ -26,6 +26,9 @@ const CONSUL: RunningAgent = {
   hasFileCapability: false,
 }
 
+const OTHER = { ...CONSUL, pid: 8, unit: 'other.service', dataDir: '/srv/other' }
+const WRAPPED = { isWrapped: true }
+
 /** A running server from Consul's zip file, changed by `edit`. */
 function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
   const facts: Facts = {
@@ -45,9 +48,25 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
     launch: { ...INVOCATION, executable: CONSUL.path, owner: OWNER, isWrapped: false },
     config: CONFIG,
     runningConfig: undefined,
-    executable: { fileId: 'old', proconsulVersion: undefined, savedFileId: undefined, package: undefined },
+    executable: {
+      kind: 'consul',
+      fileId: 'old',
+      proconsulVersion: undefined,
+      savedFileId: undefined,
+      package: undefined,
+      isReplaceable: false,
+      mayCopyRunning: false,
+    },
     self: { path: '/usr/bin/consul', install: 'link', version: '1' },
-    oldDir: { path: '/opt/consul', realPath: '/opt/consul', content: 'server', changedAt: 100, bytes: 1e6, device: 1 },
+    oldDir: {
+      path: '/opt/consul',
+      realPath: '/opt/consul',
+      content: 'server',
+      changedAt: 100,
+      bytes: 1e6,
+      device: 1,
+      user: OWNER,
+    },
     newDir: { path: '/var/lib/proconsul', content: 'nothing', freeBytes: 1e9, device: 1 },
     unprivilegedPortMin: 1024,
   }
@@ -84,6 +103,16 @@ suite('a take-over is refused', () => {
     [/not empty/, (facts) => set(facts.newDir, { content: 'other' })],
     [/1 MB free/, (facts) => set(facts.newDir, { freeBytes: 1e6 })],
     [/directly inside/, (facts) => set(facts.newDir, { path: '/opt/consul' })],
+    [/a link of user 998/, (facts) => set(facts.newDir, { linkProblem: 'a link of user 998' })],
+    [
+      /which is not Consul/,
+      (facts) => [set(facts.launch ?? {}, WRAPPED), set(facts.executable ?? {}, { kind: 'other' })],
+    ],
+    [/cannot name the agent's working/, (facts) => set(facts.launch ?? {}, WRAPPED, { workingDirectory: '/a\nb' })],
+    [
+      /which the agent's user can replace/,
+      (facts) => [set(facts, { agents: [CONSUL, OTHER] }), set(facts.executable ?? {}, { isReplaceable: true })],
+    ],
     [/Proconsul 0, and this/, (facts) => set(facts.executable ?? {}, { proconsulVersion: '0' })],
   ]
   for (const [reason, edit] of cases) {
@@ -96,9 +125,17 @@ suite('a take-over is refused', () => {
 
 test('the executable that is saved is the one that runs', () => {
   const installed = (savedFileId?: string) => (facts: Facts) =>
-    set(facts.executable ?? {}, { fileId: 'new', proconsulVersion: '1', savedFileId })
+    set(facts.executable ?? {}, {
+      fileId: 'new',
+      proconsulVersion: '1',
+      savedFileId,
+      mayCopyRunning: savedFileId === 'older',
+    })
   assert.equal(planOf().save, 'file')
-  assert.equal(planOf(agent({ fileId: 'deleted' })).save, 'process')
+  const runsDeleted = (mayCopyRunning: boolean) => (facts: Facts) =>
+    set(agent({ fileId: 'deleted' })(facts).executable ?? {}, { mayCopyRunning })
+  assert.equal(planOf(runsDeleted(true)).save, 'process')
+  assert.equal(planOf(runsDeleted(false)).save, 'file')
   assert.equal(planOf(installed('old')).save, 'saved')
   assert.equal(planOf(installed('older')).save, 'process')
   assert.equal(planOf((facts) => installed()(set(facts, { agents: [] }))).save, 'nowhere')
@@ -116,8 +153,7 @@ test('the drop-in has only what the unit needs', () => {
 })
 
 test('another agent with the same executable stays Consul', () => {
-  const other = { ...CONSUL, pid: 8, unit: 'other.service', dataDir: '/srv/other' }
-  assert.deepEqual(planOf((facts) => set(facts, { agents: [CONSUL, other] })).sharingUnits, ['other.service'])
+  assert.deepEqual(planOf((facts) => set(facts, { agents: [CONSUL, OTHER] })).sharingUnits, ['other.service'])
 })
 
 suite('data is converted again only if Consul has run since', () => {

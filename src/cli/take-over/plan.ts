@@ -1,7 +1,7 @@
 /** Decides from the facts of a machine what a take-over does there. It has no effects. */
 import type { AgentSettings, Facts, Launch, OldDirectory, Plan, RunningAgent } from './facts.ts'
 import { savedExecutable, settingsFile } from './paths.ts'
-import { isEnabled, settingOf } from './unit-file.ts'
+import { isEnabled, isVerbatim, settingOf } from './unit-file.ts'
 import { dropInText } from './unit-texts.ts'
 
 const MEGABYTE = 1 << 20
@@ -51,7 +51,9 @@ export function decide(facts: Facts): Decision {
   if (typeof config === 'string' || oldDir === undefined)
     return refuse(`Proconsul cannot load the configuration of ${unit}: ${config}`)
   const subject = { ...facts, launch, config, oldDir }
-  const reasons = [unitObstacles, agentObstacles, directoryObstacles].flatMap((find) => find(subject))
+  const reasons = [unitObstacles, executableObstacles, agentObstacles, directoryObstacles].flatMap((find) =>
+    find(subject),
+  )
   const obstacles = reasons.filter((reason) => typeof reason === 'string')
   return obstacles.length > 0 ? { kind: 'refuse', reasons: obstacles } : { kind: 'take-over', plan: planFor(subject) }
 }
@@ -93,6 +95,31 @@ function unitObstacles({ service: { unit, directives }, launch, executable, self
   ]
 }
 
+/** Behind a script, the path and the working directory come from the agent's process, which its user controls. */
+function executableObstacles(subject: Subject): Obstacles {
+  const { service, launch, executable } = subject
+  const isMissingConsul = executable?.kind === 'missing' && launch.executable.endsWith('/consul')
+  const isAgentProgram = executable?.kind === 'consul' || executable?.kind === 'proconsul' || isMissingConsul
+  const [sharing] = sharingUnitsOf(subject)
+  return [
+    launch.isWrapped &&
+      !isAgentProgram &&
+      `the agent of ${service.unit} was started from ${JSON.stringify(launch.executable)}, which is not Consul`,
+    launch.isWrapped &&
+      !isVerbatim(launch.workingDirectory) &&
+      `a unit cannot name the agent's working directory, ${JSON.stringify(launch.workingDirectory)}: start it in another`,
+    executable?.isReplaceable &&
+      sharing !== undefined &&
+      `${sharing} also runs ${launch.executable}, which the agent's user can replace: give its directories to root`,
+  ]
+}
+
+function sharingUnitsOf({ service, agents, executable }: Subject): string[] {
+  if (executable?.proconsulVersion !== undefined) return []
+  const isInOtherUnit = ({ unit }: RunningAgent) => unit !== service.unit && unit !== ''
+  return agents.filter((agent) => isInOtherUnit(agent) && agent.fileId === executable?.fileId).map(({ unit }) => unit)
+}
+
 function agentObstacles(subject: Subject): Obstacles {
   const { service, agents, config, runningConfig, oldDir } = subject
   const running = ownAgent(subject)
@@ -122,6 +149,7 @@ function directoryObstacles({ agents, oldDir, newDir }: Subject): Obstacles {
   const user = agents.find(({ dataDir }) => dataDir === newDir.path)
   return [
     isInside && parent !== oldDir.path && `${newDir.path} must be outside ${oldDir.path}, or directly inside it`,
+    newDir.linkProblem,
     newDir.content === 'other' && `${newDir.path} is not empty: give another directory as the second argument`,
     user && `process ${user.pid} uses ${newDir.path}`,
     newDir.freeBytes < needed &&
@@ -130,15 +158,12 @@ function directoryObstacles({ agents, oldDir, newDir }: Subject): Obstacles {
 }
 
 function planFor(subject: Subject): Plan {
-  const { service, agents, launch, config, executable, self, oldDir, newDir } = subject
+  const { service, launch, config, executable, self, oldDir, newDir } = subject
   const { unit, directives, systemdVersion } = service
   const running = ownAgent(subject)
   const owner = launch.owner ?? { uid: 0, gid: 0 }
   const isInstalled = executable?.proconsulVersion !== undefined
   const bindsLowPort = owner.uid !== 0 && config.lowestPort < subject.unprivilegedPortMin
-  const sharing = agents.filter(
-    (agent) => agent.unit !== unit && agent.unit !== '' && agent.fileId === executable?.fileId,
-  )
   return {
     unit,
     isServer: config.isServer,
@@ -146,10 +171,12 @@ function planFor(subject: Subject): Plan {
     newDir: newDir.path,
     movesNewDirAside: newDir.content === 'proconsul',
     owner,
+    oldUser: oldDir.user,
     executable: launch.executable,
     install: isInstalled ? undefined : { how: self.install, from: self.path },
     save: saveFrom(subject),
     consulPid: running?.pid,
+    consulFileId: running?.fileId,
     wasEnabled: service.isEnabled,
     hasSystemd: systemdVersion > 0,
     isPackagedUnit: settingOf(directives, 'ExecStart').includes('$PROCONSUL_ARGS'),
@@ -159,22 +186,24 @@ function planFor(subject: Subject): Plan {
       systemdVersion,
       executable: launch.executable,
       newDir: newDir.path,
-      isServer: config.isServer,
+      // A unit may run its `ExecStartPre` as root.
+      refusesConsul: config.isServer && executable?.isReplaceable === false,
       isMainProcess: running === undefined ? !launch.isWrapped : running.pid === service.mainPid,
       needsPortCapability: bindsLowPort || running?.hasFileCapability === true,
     }),
-    sharingUnits: isInstalled ? [] : sharing.map((agent) => agent.unit),
+    sharingUnits: sharingUnitsOf(subject),
     boundUnits: service.boundUnits,
     warnings: warningsFor(subject).filter((warning) => typeof warning === 'string'),
   }
 }
 
 function saveFrom(subject: Subject): Plan['save'] {
-  const { fileId, savedFileId, proconsulVersion } = subject.executable ?? {}
+  const { fileId, savedFileId, proconsulVersion, mayCopyRunning } = subject.executable ?? {}
   const running = ownAgent(subject)
   const isConsulOnDisk = fileId !== undefined && proconsulVersion === undefined
-  if (isConsulOnDisk && (running === undefined || running.fileId === fileId)) return 'file'
-  if (running !== undefined && running.fileId !== savedFileId) return 'process'
+  const runsSavedFile = running !== undefined && running.fileId === savedFileId && running.fileId !== fileId
+  if (mayCopyRunning) return 'process'
+  if (isConsulOnDisk && !runsSavedFile) return 'file'
   return savedFileId === undefined ? 'nowhere' : 'saved'
 }
 
@@ -185,6 +214,8 @@ function warningsFor(subject: Subject): Obstacles {
     subject.config.forgetsTokens &&
       ownAgent(subject) !== undefined &&
       'without acl.enable_token_persistence, tokens from "consul acl set-agent-token" are lost, as in any restart. If you have set any, put them into the configuration first',
+    oldDir.user.uid !== launch.owner?.uid &&
+      `the data in ${oldDir.path} belongs to user ${oldDir.user.uid}, and its copy will belong to the service's user`,
     oldDir.device !== newDir.device &&
       `${newDir.path} is on another file system than ${oldDir.path}. To keep the data on its volume, give the arguments ${oldDir.path} ${oldDir.path}/proconsul`,
     isReplaced &&

@@ -1,5 +1,5 @@
 /** Finds the running agents of Consul and Proconsul in /proc (proc(5)). A process may exit while it is read. */
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { readdirSync, readFileSync, readlinkSync, statSync } from 'node:fs'
 import { basename } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
 import { fileIdOf, isInContainer, openFilesOf } from '../../host/consul-data/process-files.ts'
@@ -7,6 +7,7 @@ import type { RunningAgent } from './facts.ts'
 import { environmentOf } from './unit-file.ts'
 
 const CAP_NET_BIND_SERVICE = 1n << 10n
+const SET_ID_BITS = 0o6000
 /** The files that an agent keeps open in its data directory. */
 const PROCONSUL_FILE = /\/proconsul\.f?lock$/
 const CONSUL_FILE = /\/(serf\/local\.snapshot|raft\/raft\.db|raft\/wal\/wal-meta\.db)$/
@@ -38,10 +39,16 @@ function readAgent(pid: number): RunningAgent | undefined {
   const dataDir = dataDirBy(PROCONSUL_FILE) ?? dataDirBy(CONSUL_FILE)
   // Nomad and Vault have agents too.
   if (dataDir === undefined && !hasOurTitle && !basename(path).includes('consul')) return undefined
+  // Any user can start such a program with these arguments, and it may then show root's IDs.
+  if ((statSync(`/proc/${pid}/exe`).mode & SET_ID_BITS) !== 0) return undefined
   const status = read('status')
   const field = (name: string) => new RegExp(`^${name}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0'
   const mayBind = (set: string) => (BigInt(`0x${field(set)}`) & CAP_NET_BIND_SERVICE) !== 0n
-  const owner = { uid: Number(field('Uid')), gid: Number(field('Gid')) }
+  const groups = (/^Groups:.*/m.exec(status)?.[0].match(/\d+/g) ?? []).map(Number)
+  const owner = { uid: Number(field('Uid')), gid: Number(field('Gid')), groups }
+  // In a user namespace of its own, any process has all capabilities.
+  const hasRealCapabilities = fileIdOf(`/proc/${pid}/ns/user`) === fileIdOf('/proc/self/ns/user')
+  const mayBindByFile = mayBind('CapEff') && !mayBind('CapAmb')
   return {
     pid,
     product: hasOurTitle || dataDirBy(PROCONSUL_FILE) !== undefined ? 'proconsul' : 'consul',
@@ -54,6 +61,6 @@ function readAgent(pid: number): RunningAgent | undefined {
     fileId: fileIdOf(`/proc/${pid}/exe`) ?? '',
     dataDir,
     isInContainer: isInContainer(pid),
-    hasFileCapability: owner.uid !== 0 && mayBind('CapEff') && !mayBind('CapAmb'),
+    hasFileCapability: owner.uid !== 0 && hasRealCapabilities && mayBindByFile,
   }
 }

@@ -7,7 +7,8 @@ import { text } from 'node:stream/consumers'
 import { attempt } from '../../base/attempt.ts'
 import { systemErrorMessage } from '../../base/errno.ts'
 import type { Millis } from '../../base/text/units.ts'
-import type { Owner, Service } from './facts.ts'
+import type { User } from '../../host/process/accounts.ts'
+import type { Service } from './facts.ts'
 import { dropInFile, holdFile, pinFile } from './paths.ts'
 import { type Environment, environmentOf, serviceDirectives, withUnitName } from './unit-file.ts'
 
@@ -21,8 +22,8 @@ export const isSystemdRunning = () => existsSync('/run/systemd/system')
  * @param user for a program, or files, that the agent's user can change: as root, that would be a way to root
  * @returns its standard output
  */
-export async function runProgram(program: string, args: readonly string[], user?: Owner): Promise<string> {
-  const asUser = user && { ...user, cwd: '/', env: { PATH: process.env.PATH } }
+export async function runProgram(program: string, args: readonly string[], user?: User): Promise<string> {
+  const asUser = user && { uid: user.uid, gid: user.gid, cwd: '/', env: { PATH: process.env.PATH } }
   // In its own process group, it does not get the Ctrl-C that makes this command undo its work.
   const options = { detached: true, timeout: PROGRAM_TIMEOUT_MS, killSignal: 'SIGKILL', ...asUser } as const
   const failure = (reason: string) => new Error(`${[program, ...args].join(' ')} failed: ${reason}`)

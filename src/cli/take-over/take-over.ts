@@ -2,19 +2,19 @@
  * Carries out a plan (plan.ts). Up to the record of the phase `switched`, a failure brings Consul back. From then on
  * that holds only for a client agent: a server may have voted, and Consul's data would not know of that.
  */
-import { mkdtempSync, realpathSync, rmSync, statSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { realpathSync } from 'node:fs'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
-import { migrateDataDir } from '../../agent/operations/migrate/migrate.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { asUser } from '../as-user/run.ts'
 import { fail } from '../command.ts'
-import { progressLines } from '../migrate/data.ts'
 import { describePlan, wayBack } from './describe.ts'
+import { convertData, giveNewDir, inspectOldData, moveNewDirAside } from './directories.ts'
+import { saveConsul, stageProconsul, unstageProconsul } from './executable.ts'
 import type { Facts, Launch, Plan, Request, TakeOverRecord } from './facts.ts'
 import * as files from './files.ts'
 import { type Health, healthOnceStarted, openHealth } from './health.ts'
-import { inspect, inspectOldDir } from './inspect.ts'
+import { inspect } from './inspect.ts'
 import { loadAgentConfig } from './launch.ts'
 import { stagedExecutable } from './paths.ts'
 import { decide } from './plan.ts'
@@ -65,7 +65,7 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
   const { io, signal } = session
   io.out(describePlan(plan))
   for (const warning of plan.warnings) io.err(`Warning: ${warning}`)
-  const config = loadAgentConfig(facts.launch, session.host)
+  const config = await loadAgentConfig(facts.launch, plan.owner, session.host)
   const health = await openHealth(session, config)
   let record: TakeOverRecord | undefined
   try {
@@ -81,15 +81,15 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
     record = { phase: 'preparing', plan, otherServers: [], launch, convertedChangeAt: 0 }
     await writeRecord(record)
     await saveUnit(plan.unit, facts.service.text)
-    files.stageProconsul(plan)
-    files.makeDataDir(plan.newDir, plan.owner)
+    await stageProconsul(plan)
+    ;(await giveNewDir(plan)).close()
     await hold(plan)
     if (health.servers !== undefined && plan.consulPid !== undefined) await awaitTurn(session, health.servers, servers)
     signal.throwIfAborted()
     await kill(plan)
     if (plan.consulPid !== undefined) io.out('Stopped Consul.')
     const otherServers = (await convert(session, plan)).filter((address) => address !== health.servers?.self)
-    record = { ...record, otherServers, convertedChangeAt: inspectOldDir(plan.oldDir).changedAt }
+    record = { ...record, otherServers, convertedChangeAt: (await inspectOldData(plan)).changedAt }
     await writeRecord({ ...record, phase: 'switched' })
   } catch (error) {
     const reason = signal.aborted ? 'it was interrupted' : messageOf(error)
@@ -132,46 +132,46 @@ async function checkConsul(session: Session, plan: Plan, health: Health, isDryRu
 /** Leaves nothing behind. */
 async function checkProconsul(session: Session, facts: Subject, plan: Plan, config: RuntimeConfig): Promise<void> {
   if (!plan.hasSystemd) return
-  const { newDir } = plan
-  const before = statSync(newDir, { throwIfNoEntry: false })
-  let dataDir: string | undefined
+  const { newDir, owner, install, executable } = plan
+  const isCopied = install?.how === 'copy'
+  const program = isCopied ? stagedExecutable(executable) : (install?.from ?? executable)
+  const directory = await giveNewDir(plan)
+  let scratch: string | undefined
   try {
-    const program = files.stageProconsul(plan)
-    files.makeDataDir(newDir, plan.owner)
-    dataDir = plan.movesNewDirAside ? mkdtempSync(`${newDir}/trial-`) : newDir
-    files.makeDataDir(dataDir, plan.owner)
-    const failure = await trialFailure({ ...facts, plan, config, program, dataDir })
+    if (isCopied) await stageProconsul(plan)
+    scratch = await asUser(owner, 'makeScratchDir', newDir)
+    const failure = await trialFailure({ ...facts, plan, config, program, dataDir: scratch })
     if (failure === undefined) return
     const reason = `Proconsul would not start in ${plan.unit}: ${failure}`
     if (!session.force) throw new Error(`${reason}\nTo go on anyway, pass -force`)
     session.io.err(`Warning: ${reason}`)
   } finally {
-    rmSync(stagedExecutable(plan.executable), { force: true })
-    if (dataDir !== undefined && (dataDir !== newDir || before === undefined)) files.discardDataDir(dataDir)
-    if (before !== undefined) files.restoreAccess(newDir, before)
+    try {
+      await unstageProconsul(plan)
+      if (scratch !== undefined) await asUser(owner, 'removeScratchDir', scratch)
+    } finally {
+      directory.undo()
+      directory.close()
+    }
   }
 }
 
 /** These changes need no undoing, since the service runs Consul as before. */
 async function prepare({ io }: Session, plan: Plan): Promise<void> {
-  await files.saveConsul(plan)
+  await saveConsul(plan)
   if (plan.install === undefined) files.pinConsul(plan)
   // Proconsul then refuses to start on a server's old directory, instead of starting empty on the new one.
   files.unsetDataDir(plan.unit)
-  if (!plan.movesNewDirAside) return
-  const previous = realpathSync(plan.newDir)
-  io.out(`Moved the previous Proconsul data from ${plan.newDir} to ${files.moveAside(previous)}`)
-  files.makeDataDir(previous, plan.owner)
+  if (plan.movesNewDirAside)
+    io.out(`Moved the previous Proconsul data from ${plan.newDir} to ${await moveNewDirAside(plan)}`)
 }
 
 /** @returns the addresses of the servers in the data */
-async function convert({ io, host, signal }: Session, { oldDir: from, newDir: to }: Plan): Promise<string[]> {
-  const progress = progressLines(io.out, () => performance.now())
-  const nested = dirname(to) === from
-  const { registrations, servers } = await migrateDataDir({ from, to, nested, progress, signal, log: host.log })
+async function convert({ io, signal }: Session, plan: Plan): Promise<string[]> {
+  const { registrations, servers } = await convertData(plan, { signal, print: io.out })
   for (const { name, why } of registrations.unreadable)
     io.err(`Warning: left out ${name}, which cannot be read: ${why}`)
-  io.out(`Converted ${from} into ${to}.`)
+  io.out(`Converted ${plan.oldDir} into ${plan.newDir}.`)
   return servers
 }
 
@@ -180,7 +180,7 @@ async function finish(session: Session, record: TakeOverRecord): Promise<number>
   const { io, signal } = session
   const { plan } = record
   try {
-    files.switchToProconsul(plan)
+    await files.switchToProconsul(plan)
     await start(plan)
     if (!plan.wasEnabled) await enable(session, plan)
     if (plan.hasSystemd) await awaitProconsul(session, record)
@@ -204,7 +204,7 @@ async function enable({ io }: Session, { unit }: Plan): Promise<void> {
 }
 
 async function awaitProconsul(session: Session, { plan, launch, otherServers }: TakeOverRecord): Promise<void> {
-  const opened = healthOnceStarted(session, launch)
+  const opened = healthOnceStarted(session, launch, plan.owner)
   let lacksQuorum = false
   async function problem(): Promise<string | undefined> {
     // With -force, a client agent may have no API that this command can reach, or no servers.

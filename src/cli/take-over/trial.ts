@@ -13,7 +13,7 @@ import { CHECK_FLAG } from '../agent/check-flag.ts'
 import { CHECK_PASSED, type CheckRequest } from '../agent/restart-request.ts'
 import type { Launch, Plan, Service } from './facts.ts'
 import { recentLog, systemctl } from './systemd.ts'
-import { quoteWord, serviceDirectives } from './unit-file.ts'
+import { directive, serviceDirectives } from './unit-file.ts'
 import { trialUnitText } from './unit-texts.ts'
 
 interface Trial {
@@ -53,16 +53,19 @@ export async function trialFailure({
     })),
   }
   const introToken = launch.env.CONSUL_INTRO_TOKEN
-  const fromScript = [
-    `User=${plan.owner.uid}`,
-    `Group=${plan.owner.gid}`,
-    `WorkingDirectory=${launch.workingDirectory.replaceAll('%', '%%')}`,
-    `Environment=${quoteWord(`CONSUL_INTRO_TOKEN=${introToken ?? ''}`)}`,
+  const fromScript = () => [
+    directive('User', plan.owner.uid),
+    directive('Group', plan.owner.gid),
+    directive('SupplementaryGroups', ...(plan.owner.groups ?? [])),
+    directive('WorkingDirectory', launch.workingDirectory),
+    directive('Environment', `CONSUL_INTRO_TOKEN=${introToken ?? ''}`),
   ]
   const overrides = [
-    ...(launch.isWrapped ? fromScript : []),
-    `StandardInput=file:${input}`,
-    `StandardOutput=file:${output}`,
+    ...(launch.isWrapped ? fromScript() : []),
+    // The launcher of the npm package would otherwise leave a cache in the user's home.
+    directive('Environment', 'XDG_CACHE_HOME=/dev/null'),
+    directive('StandardInput', `file:${input}`),
+    directive('StandardOutput', `file:${output}`),
     `TimeoutStartSec=${RESTART_CHECK_MS / 1000}`,
   ]
   const directives = [...service.directives, ...serviceDirectives([plan.dropIn])]

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
+import { isWindows } from '../../host/process/platform/os.ts'
+import { shellWord } from '../kv/display.ts'
 import {
   commandLine,
+  directive,
+  isVerbatim,
   parseEnvironmentFile,
-  quoteArgument,
   serviceDirectives,
   settingOf,
   splitWords,
@@ -44,7 +48,7 @@ test('an environment file has quotes, comments and continued lines', () => {
 })
 
 function* randomWords(seed: number): Generator<string> {
-  const alphabet = [...'ab /"\'\\$%{}`#;=\n\t']
+  const alphabet = [...'ab /"\'\\$%{}`#;=\n\t\r-:\x01\x85\uFFFE']
   const random = seededRandom(seed)
   for (let round = 0; round < 2_000; round++)
     yield Array.from(random.bytes(round % 12), (byte) => alphabet[byte % alphabet.length]).join('')
@@ -52,10 +56,34 @@ function* randomWords(seed: number): Generator<string> {
 
 test('any argument survives a unit file', () => {
   for (const word of randomWords(1)) {
-    const directives = serviceDirectives([`[Service]\nExecStart=/bin/x ${quoteArgument(word)} last\n`])
+    const directives = serviceDirectives([`[Service]\n${directive('ExecStart', '/bin/x', word, 'last')}\n`])
     const line = withoutSpecifiers(withUnitName(settingOf(directives, 'ExecStart'), 'x.service')) ?? ''
     assert.deepEqual(commandLine(line, { a: 'expanded' }), ['/bin/x', word, 'last'])
   }
+})
+
+test('no value adds a line to a unit, or swallows the next', () => {
+  for (const word of randomWords(4)) {
+    for (const key of ['Environment', 'ReadWritePaths', 'BindPaths', 'WorkingDirectory']) {
+      if (key === 'WorkingDirectory' && !isVerbatim(word)) {
+        assert.throws(() => directive(key, word), /a unit cannot have/)
+        continue
+      }
+      const line = directive(key, word)
+      assert.doesNotMatch(line, /\p{Cc}/u)
+      const [[name, value = ''] = [], ...rest] = serviceDirectives([`[Service]\n${line}\nUser=consul\n`])
+      assert.deepEqual([name, rest], [key, [['User', 'consul']]])
+      const expanded = withoutSpecifiers(value) ?? 'a specifier'
+      assert.deepEqual(key === 'WorkingDirectory' ? [expanded] : splitWords(expanded), [word])
+    }
+  }
+  for (const program of ['+/bin/x', '-/bin/x', '!/bin/x']) assert.throws(() => directive('ExecStart', program))
+})
+
+test('any word survives a shell command', { skip: isWindows }, () => {
+  const words = [...randomWords(5)]
+  const input = `printf '%s\\0' ${words.map(shellWord).join(' ')}`
+  assert.deepEqual(execFileSync('bash', { input, encoding: 'utf8' }).split('\0').slice(0, -1), words)
 })
 
 test('any text can be parsed', () => {
@@ -68,7 +96,7 @@ test('any text can be parsed', () => {
 
 test("the settings file gets any directory, and keeps the operator's lines", () => {
   for (const name of randomWords(3)) {
-    const path = `/${name.replaceAll('\n', '')}`
+    const path = `/${name.replaceAll(/[\n\r]/g, '')}`
     const settings = withDataDir('MINE=1', path, false)
     const { PROCONSUL_ARGS = `-data-dir=${path}`, ...others } = parseEnvironmentFile(settings)
     assert.deepEqual(others, { MINE: '1', PROCONSUL_DATA_DIR: path })

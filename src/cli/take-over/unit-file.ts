@@ -83,8 +83,10 @@ export function splitWords(text: string): string[] {
     }
     word ??= ''
     if (char === '\\') {
-      const escaped = text.charAt(++at)
-      word += ESCAPES[escaped] ?? escaped
+      const [bytes] = /^(\\x[\da-f]{2})+/i.exec(text.slice(at)) ?? []
+      const escaped = text.charAt(at + 1)
+      word += bytes ? Buffer.from(bytes.replaceAll('\\x', ''), 'hex').toString() : (ESCAPES[escaped] ?? escaped)
+      at += bytes ? bytes.length - 1 : 1
     } else if (char === quote) quote = ''
     else if (quote === '' && (char === '"' || char === "'")) quote = char
     else word += char
@@ -105,14 +107,38 @@ export function commandLine(execStart: string, env: Environment): string[] {
   return [first.slice(prefixes.length), ...(prefixes.includes(':') ? words : words.flatMap(expand))]
 }
 
-/** Quotes a word of a directive such as `Environment`. */
-export function quoteWord(word: string): string {
-  const escaped = word.replaceAll(/["\\]/g, '\\$&').replaceAll('\n', '\\n').replaceAll('\r', '\\r')
-  return (/^[\w/.:=,+%-]+$/.test(word) ? word : `"${escaped}"`).replaceAll('%', '%%')
+/** The directives that take one value as it is, without quotes or escapes. */
+const VERBATIM = ['User', 'Group', 'WorkingDirectory', 'EnvironmentFile', 'StandardInput', 'StandardOutput']
+/** systemd ignores a line with one of Unicode's noncharacters. */
+const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu
+
+/** Whether systemd reads the value back from a directive that has no quotes or escapes. */
+export const isVerbatim = (value: string) => value.search(UNPRINTABLE) < 0 && !/^ |[ \\]$/.test(value)
+
+/**
+ * The only way in which a value gets into a unit. Each value is one word of one line, and none of it is expanded.
+ * @throws Error if the directive cannot express a value
+ */
+export function directive(key: string, ...values: readonly (string | number)[]): string {
+  const words = values.map(String)
+  const isCommand = key.startsWith('Exec')
+  const isUnquoted = VERBATIM.includes(key)
+  // What precedes the program's path would change its privileges.
+  const hasPrefix = isCommand && words[0]?.startsWith('/') !== true
+  const fits = isUnquoted ? words.length === 1 && words.every(isVerbatim) : !words.some((word) => word.includes('\0'))
+  if (hasPrefix || !fits) throw new Error(`a unit cannot have ${JSON.stringify(words.join(' '))} as ${key}`)
+  // Variables are expanded in the arguments, but not in the program's path.
+  const literal = words.map((word, at) => (isCommand && at > 0 ? word.replaceAll('$', '$$$$') : word))
+  // A mount is its source and its target.
+  const separator = key === 'BindPaths' ? ':' : ' '
+  const quote = (word: string) => (/^[\w/.:=,+%-]+$/.test(word) && !word.includes(separator) ? word : inQuotes(word))
+  return `${key}=${(isUnquoted ? literal : literal.map(quote)).join(separator).replaceAll('%', '%%')}`
 }
 
-/** Quotes a word of a command line, in which variables would be expanded. */
-export const quoteArgument = (word: string) => quoteWord(word).replaceAll('$', '$$$$')
+function inQuotes(word: string): string {
+  const inHex = (char: string) => Buffer.from(char).toString('hex').replaceAll(/../g, '\\x$&')
+  return `"${word.replaceAll(/["\\]/g, '\\$&').replaceAll(UNPRINTABLE, inHex)}"`
+}
 
 /** @param assignments words of the form `NAME=value` */
 export function environmentOf(assignments: readonly string[]): Environment {

@@ -1,6 +1,7 @@
 /** The texts of the drop-ins and the settings file that a take-over writes, and of its trial unit. */
+import { POSIX_SHELL } from '../../host/process/platform/commands.ts'
 import { savedExecutable, settingsFile } from './paths.ts'
-import { type Directive, quoteArgument, quoteWord, valuesOf } from './unit-file.ts'
+import { type Directive, directive, valuesOf } from './unit-file.ts'
 
 /** The first version of systemd with `RestartKillSignal`. */
 const RESTART_SIGNAL_VERSION = 244
@@ -18,7 +19,8 @@ export interface Adaptation {
   directives: readonly Directive[]
   executable: string
   newDir: string
-  isServer: boolean
+  /** The unit fails unless its executable is Proconsul. */
+  refusesConsul: boolean
   /** The agent is the unit's main process, and so gets its signals. */
   isMainProcess: boolean
   needsPortCapability: boolean
@@ -26,19 +28,20 @@ export interface Adaptation {
 }
 
 export function dropInText(adaptation: Adaptation): string {
-  const { unit, directives, executable, newDir, isServer, isMainProcess, systemdVersion } = adaptation
+  const { unit, directives, executable, newDir, refusesConsul, isMainProcess, systemdVersion } = adaptation
   const restartsBySignal = isMainProcess && systemdVersion >= RESTART_SIGNAL_VERSION
   const refusal =
     'This server runs Proconsul now, and Consul would vote with stale data. See: consul migrate go-back -h'
-  const guard = `"$$0" version | grep -q Proconsul || { echo "${refusal}" >&2; exit 1; }`
+  // Only the shell's own commands, since the unit may have any PATH.
+  const guard = `case $("$0" version) in *Proconsul*) ;; *) echo '${refusal}' >&2; exit 1 ;; esac`
   return lines(
     '# Written by "consul migrate take-over", and removed by "consul migrate go-back".',
     '[Unit]',
-    `RequiresMountsFor=${quoteWord(newDir)}`,
+    directive('RequiresMountsFor', newDir),
     '[Service]',
-    `EnvironmentFile=-${settingsFile(unit)}`,
-    isServer && `ExecStartPre=/bin/sh -c '${guard}' ${quoteArgument(executable)}`,
-    FILE_SANDBOX.some((key) => valuesOf(directives, key).length > 0) && `ReadWritePaths=${quoteWord(`-${newDir}`)}`,
+    directive('EnvironmentFile', `-${settingsFile(unit)}`),
+    refusesConsul && directive('ExecStartPre', POSIX_SHELL, '-c', guard, executable),
+    FILE_SANDBOX.some((key) => valuesOf(directives, key).length > 0) && directive('ReadWritePaths', `-${newDir}`),
     adaptation.needsPortCapability && 'AmbientCapabilities=CAP_NET_BIND_SERVICE',
     restartsBySignal &&
       '# A restart does not leave the cluster.\nRestartKillSignal=SIGSTKFLT\nSuccessExitStatus=SIGSTKFLT',
@@ -50,7 +53,8 @@ export function pinText(executable: string): string {
   return lines(
     '# The service runs Consul until "consul migrate take-over".',
     '[Service]',
-    `BindReadOnlyPaths=${savedExecutable(executable)}:${executable}`,
+    // Not read-only, since the unit may run setcap on the file.
+    directive('BindPaths', savedExecutable(executable), executable),
   )
 }
 
@@ -92,7 +96,7 @@ export function trialUnitText(
     'RuntimeDirectoryPreserve=yes',
     `UnsetEnvironment=${DATA_DIR_VARIABLE}`,
     overrides.join('\n'),
-    `ExecStart=${command.map(quoteArgument).join(' ')}`,
+    directive('ExecStart', ...command),
   )
 }
 

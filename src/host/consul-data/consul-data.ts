@@ -3,7 +3,7 @@ import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { DiskError, diskError, hasCode } from '../disk/error.ts'
 import { LAYOUT_FILE } from '../disk/layout.ts'
-import { userOf } from './in-use.ts'
+import { lockHolderOf, userOf } from './in-use.ts'
 import { type ConsulLog, openRaftDb } from './raft-db.ts'
 import { openRaftWal } from './raft-wal.ts'
 import { type ConsulSnapshot, listSnapshots } from './snapshots.ts'
@@ -19,7 +19,6 @@ const AGENT_FILES = ['node-id', 'serf', 'raft']
 const VOLATILE_FILES = [RAFT_DB, RAFT_WAL, 'serf/local.snapshot', 'serf/remote.snapshot']
 
 export interface ConsulData {
-  owner: { uid: number; gid: number }
   /** Top-level files and directories. */
   names: readonly string[]
   /** @returns undefined if the file does not exist */
@@ -33,8 +32,15 @@ export interface ConsulData {
   assertUnchanged(): Promise<void>
 }
 
-/** @throws DiskError if it is not a Consul data directory or is in use */
-export async function openConsulData(path: string): Promise<ConsulData> {
+export function inUseError(path: string, how: string): DiskError {
+  return new DiskError('in-use', `data directory "${path}" is in use ${how}: stop the agent first`)
+}
+
+/**
+ * @param isSearched the caller has found no process with a file open in it
+ * @throws DiskError if it is not a Consul data directory or is in use
+ */
+export async function openConsulData(path: string, isSearched = false): Promise<ConsulData> {
   const what = `data directory "${path}"`
   const guarded = async <T>(run: () => Promise<T>): Promise<T> => {
     try {
@@ -48,14 +54,10 @@ export async function openConsulData(path: string): Promise<ConsulData> {
   if (!AGENT_FILES.some((name) => names.includes(name))) {
     throw new DiskError('foreign', `${what} does not belong to an agent: it has none of ${AGENT_FILES.join(', ')}`)
   }
-  const user = await guarded(() => userOf(path, [join(path, RAFT_DB), join(path, RAFT_WAL)]))
-  if (user !== undefined) throw inUse(user)
-  const { uid, gid } = await guarded(() => stat(path))
+  const locked = [join(path, RAFT_DB), join(path, RAFT_WAL)]
+  const user = await guarded(() => (isSearched ? lockHolderOf(locked) : userOf(path, locked)))
+  if (user !== undefined) throw inUseError(path, user)
   const before = await fingerprint()
-
-  function inUse(how: string): DiskError {
-    return new DiskError('in-use', `${what} is in use ${how}: stop the agent first`)
-  }
 
   async function fingerprint(): Promise<string> {
     const found = VOLATILE_FILES.map((name) => stat(join(path, name)).catch(() => undefined))
@@ -82,7 +84,6 @@ export async function openConsulData(path: string): Promise<ConsulData> {
   }
 
   return {
-    owner: { uid, gid },
     names,
     read,
     async list(folder) {
@@ -99,7 +100,7 @@ export async function openConsulData(path: string): Promise<ConsulData> {
       return (await exists(RAFT_WAL)) ? openRaftWal(join(path, 'raft', 'wal')) : undefined
     },
     async assertUnchanged() {
-      if ((await fingerprint()) !== before) throw inUse('by an agent, which has changed it meanwhile')
+      if ((await fingerprint()) !== before) throw inUseError(path, 'by an agent, which has changed it meanwhile')
     },
   }
 }

@@ -2,8 +2,9 @@
  * Detects whether a Consul agent is using a data directory. Consul has no PID file there, so we look for open files,
  * and for the flock(2) that a server holds on its log, which is also visible across containers.
  */
-import { execFile } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { closeSync, constants, openSync, readdirSync, readFileSync } from 'node:fs'
 import { realpath } from 'node:fs/promises'
 import { join, sep } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
@@ -19,7 +20,11 @@ const LOCKED = 1
 export async function userOf(folder: string, locked: readonly string[]): Promise<string | undefined> {
   const prefix = (await realpath(folder)) + sep
   const running = findProcessWithOpenFile(prefix)
-  if (running !== undefined) return running
+  return running ?? lockHolderOf(locked)
+}
+
+/** Like `userOf`, without a search of the processes. */
+export async function lockHolderOf(locked: readonly string[]): Promise<string | undefined> {
   for (const file of locked) if (await isLocked(file)) return `by an agent that holds the lock of "${file}"`
   return undefined
 }
@@ -38,11 +43,17 @@ export function findProcessWithOpenFile(prefix: string): string | undefined {
   return undefined
 }
 
-/** Node.js has no flock API, so this runs flock(1), which opens the file read-only. */
+/** Node.js has no flock API, so this runs flock(1). It gets a descriptor, since the path may be valid only here. */
 export async function isLocked(file: string): Promise<boolean> {
-  // flock(1) would create a missing file.
-  if (!existsSync(file)) return false
-  return new Promise((resolve) => {
-    execFile('flock', ['-n', '-s', file, 'true'], (error) => resolve(error !== null && error.code === LOCKED))
-  })
+  const fd = attempt(() => openSync(file, constants.O_RDONLY | constants.O_NONBLOCK))
+  if (fd === undefined) return false
+  try {
+    const [code] = await once(spawn('flock', ['-n', '-s', '3'], { stdio: ['ignore', 'ignore', 'ignore', fd] }), 'exit')
+    return code === LOCKED
+  } catch {
+    // This system has no flock(1).
+    return false
+  } finally {
+    closeSync(fd)
+  }
 }

@@ -3,7 +3,7 @@
  * resolves; until then a server rejects it because the log is missing.
  */
 
-import { lchown, readdir, stat } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Log } from '../../base/logging/log.ts'
 import type { SnapshotDisk } from '../host.ts'
@@ -18,12 +18,7 @@ import { openSnapshotDisk } from './snapshots.ts'
 
 const FOLDER_MODE = 0o755
 /** Ignored when checking that the directory is empty, because every new file system has it. */
-const LOST_AND_FOUND = 'lost+found'
-
-export interface Owner {
-  uid: number
-  gid: number
-}
+export const LOST_AND_FOUND = 'lost+found'
 
 export interface NewData {
   files: Pick<Files, 'write'>
@@ -37,26 +32,21 @@ export interface NewData {
 }
 
 /**
- * @param owner owner of the files, if this process runs as root and creates the directory
+ * The files belong to the user of this process. Root writes another user's directory through claimed-directory.ts.
+ * @param isPrivate no agent can reach the directory, so it is not locked
  * @throws DiskError if the directory is not empty
  */
-export async function makeData(path: string, owner: Owner, log: Log): Promise<NewData> {
+export async function makeData(path: string, log: Log, isPrivate = false): Promise<NewData> {
   const what = `data directory "${path}"`
   const raft = join(path, 'raft')
   const found = await namesIn(path, what)
-  if (found !== undefined && found.length > 0) {
-    const examples = found.length > 3 ? `${found.slice(0, 3).join(', ')} and more` : found.join(', ')
-    throw new DiskError(
-      'foreign',
-      `${what} is not empty: it holds ${examples}. Move that away, or choose another directory`,
-    )
-  }
+  if (found !== undefined && found.length > 0) throw notEmptyError(path, found)
   const created = await makeFolders(path, FOLDER_MODE).catch((error: unknown) => {
     throw diskError(what, error)
   })
   const files = openFiles(path)
-  const newOwner = created === undefined ? await stat(path) : owner
-  const lock = await lockDirectory(path).catch(async (error: unknown) => {
+  const locking = isPrivate ? undefined : lockDirectory(path)
+  const lock = await locking?.catch(async (error: unknown) => {
     if (created !== undefined) await rm(created, { recursive: true, force: true })
     throw error
   })
@@ -87,7 +77,6 @@ export async function makeData(path: string, owner: Owner, log: Log): Promise<Ne
     async finish() {
       try {
         await writeLayout(path, { layout: hasLog ? LAYOUT : LAYOUT_FILES_ONLY })
-        if (process.getuid?.() === 0) await chownRecursive(created ?? path, newOwner)
         if (hasLog) {
           await rename(join(raft, LOG) + UNFINISHED, join(raft, LOG))
           await syncFolder(raft)
@@ -95,11 +84,11 @@ export async function makeData(path: string, owner: Owner, log: Log): Promise<Ne
       } catch (error) {
         throw diskError(what, error)
       } finally {
-        lock.release()
+        lock?.release()
       }
     },
     async discard() {
-      lock.release()
+      lock?.release()
       if (created !== undefined) await rm(created, { recursive: true, force: true })
       else for (const name of (await namesIn(path, what)) ?? []) await rm(join(path, name), { recursive: true })
     },
@@ -116,9 +105,8 @@ async function namesIn(path: string, what: string): Promise<string[] | undefined
   }
 }
 
-async function chownRecursive(path: string, { uid, gid }: Owner): Promise<void> {
-  await lchown(path, uid, gid)
-  if (!(await stat(path)).isDirectory()) return
-  for (const name of await readdir(path))
-    if (name !== LOST_AND_FOUND) await chownRecursive(join(path, name), { uid, gid })
+export function notEmptyError(path: string, names: readonly string[]): DiskError {
+  const examples = names.length > 3 ? `${names.slice(0, 3).join(', ')} and more` : names.join(', ')
+  const problem = `data directory "${path}" is not empty: it holds ${examples}`
+  return new DiskError('foreign', `${problem}. Move that away, or choose another directory`)
 }

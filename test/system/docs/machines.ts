@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { debianPackageOf } from '../../../scripts/package/deb.ts'
 import { serviceFiles } from '../../../scripts/package/linux/description.ts'
+import { PROCONSUL_MARK } from '../../../src/cli/as-user/program.ts'
 import { CONSUL, ROOT } from '../../support/process.ts'
 import { PROGRAMS } from '../../support/programs.ts'
 
@@ -170,7 +171,10 @@ export function debianPackage(): Buffer {
   return debianPackageRunning(CONSUL)
 }
 
+/** A script that stands in for the executable, and is recognized as Proconsul. */
+export const launcherOf = (command: string) => `#!/bin/sh\n# ${PROCONSUL_MARK}\nexec '${command}' "$@"\n`
+
 /** A package with the real one's unit and scripts, whose `consul` runs the given command. */
 export function debianPackageRunning(command: string): Buffer {
-  return debianPackageOf(serviceFiles(`#!/bin/sh\nexec '${command}' "$@"\n`), { Version: '0' })
+  return debianPackageOf(serviceFiles(launcherOf(command)), { Version: '0' })
 }

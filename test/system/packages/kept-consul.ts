@@ -3,11 +3,12 @@ import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { serviceFiles } from '../../../scripts/package/linux/description.ts'
 import { CONSUL } from '../../support/process.ts'
+import { launcherOf } from '../docs/machines.ts'
 import type { Layout } from './layouts/index.ts'
 import type { SystemdMachine } from './systemd-machine.ts'
 
 /** The package's files, with the checkout as the executable. */
-export const FILES = serviceFiles(`#!/bin/sh\nexec '${CONSUL}' "$@"\n`)
+export const FILES = serviceFiles(launcherOf(CONSUL))
 export const SERVER = { server: true, bootstrap_expect: 1, performance: { raft_multiplier: 1 } }
 export const MAIN_PID = 'systemctl show --value --property=MainPID consul'
 

@@ -3,15 +3,10 @@
  * in an isolated root, from a package without the executable, which they do not run.
  */
 import assert from 'node:assert/strict'
-import { execFileSync, spawn } from 'node:child_process'
-import { once } from 'node:events'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { type TestContext, test } from 'node:test'
 import { debianPackageOf } from '../../../scripts/package/deb.ts'
 import { serviceFiles, source } from '../../../scripts/package/linux/description.ts'
-import { namespace } from './isolated-root.ts'
+import { PROCONSUL_MARK } from '../../../src/cli/as-user/program.ts'
+import { testInIsolatedRoot } from './isolated-root.ts'
 
 /** As much of the take-over as the scripts use: Consul has run if its database is newer than the settings. */
 const FIND = `#!/bin/sh
@@ -21,6 +16,8 @@ db=/opt/consul/raft/raft.db
 
 const packageOf = (Version: string) =>
   debianPackageOf({ ...serviceFiles('#!/bin/sh\n'), '/usr/sbin/proconsul-take-over': FIND }, { Version })
+
+const inIsolatedRoot = testInIsolatedRoot(() => ({ '1.deb': packageOf('1'), '2.deb': packageOf('2') }))
 
 const INSTALL = 'dpkg --install /mnt/1.deb'
 const UPGRADE = 'dpkg --install /mnt/2.deb'
@@ -91,36 +88,8 @@ inIsolatedRoot('linked settings of a migration stay until Consul has run again, 
   assert.equal(sh('cat /etc/default/proconsul.stale'), 'MINE=1')
 })
 
-inIsolatedRoot("the scripts give the agent's user no rights of root", (sh) => {
-  sh(`mkdir /etc/consul.d; ln -s "$(printf 'a\\n/etc/planted\\tb')" /etc/consul.d/link
-    printf '#!/bin/sh\\ntouch /etc/planted\\n' > /usr/bin/consul; chmod 755 /usr/bin/consul
-    echo ExecStart=/usr/bin/consul agent > /etc/systemd/system/mine.service; ${INSTALL}`)
-  assert.equal(sh('find /etc -name planted; ls /etc/systemd/system/mine.service.d'), 'proconsul-keep-consul.conf')
-})
-
 inIsolatedRoot("a service that ran Proconsul from the zip file gets the package's executable", (sh) => {
-  sh(`printf '#!/bin/sh\\necho Proconsul v0.5.0\\n' > /usr/bin/consul; chmod 755 /usr/bin/consul
+  sh(`printf '#!/bin/sh\\n# ${PROCONSUL_MARK}\\n' > /usr/bin/consul; chmod 755 /usr/bin/consul
     echo ExecStart=/usr/bin/consul agent > /etc/systemd/system/mine.service; ${INSTALL}`)
   assert.equal(sh('ls -d /etc/systemd/system/mine.*'), '/etc/systemd/system/mine.service')
 })
-
-function inIsolatedRoot(name: string, run: (sh: (script: string) => string) => void): void {
-  test(name, async (t: TestContext) => {
-    const root = mkdtempSync(join(tmpdir(), 'proconsul-root-'))
-    const shared = mkdtempSync(join(tmpdir(), 'proconsul-shared-'))
-    const holder = spawn('unshare', namespace(root, shared), { stdio: ['pipe', 'pipe', 'ignore'] })
-    const exited = once(holder, 'exit')
-    t.after(async () => {
-      holder.kill()
-      await exited
-      for (const folder of [root, shared]) rmSync(folder, { recursive: true, force: true })
-    })
-    await once(holder.stdout, 'readable')
-    if (holder.stdout.read() === null) return t.skip('needs root, and permission to mount an overlay')
-    for (const version of ['1', '2']) writeFileSync(join(shared, `${version}.deb`), packageOf(version))
-    const enter = ['--target', String(holder.pid), '--mount', 'chroot', join(root, 'root')]
-    run((script) =>
-      execFileSync('nsenter', [...enter, 'sh', '-ec', script], { encoding: 'utf8', stdio: 'pipe' }).trim(),
-    )
-  })
-}

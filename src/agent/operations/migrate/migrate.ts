@@ -13,7 +13,7 @@ import {
   openConsulData,
 } from '../../../host/consul-data/consul-data.ts'
 import { DiskError } from '../../../host/disk/error.ts'
-import { makeData, type NewData } from '../../../host/disk/new-data.ts'
+import { LOST_AND_FOUND, makeData, type NewData } from '../../../host/disk/new-data.ts'
 import { encodeMeta } from '../../../wire/archive/snapshot-meta.ts'
 import { decodeConfiguration } from '../../../wire/raft/log.ts'
 import { type Registrations, readRegistrations } from './registrations.ts'
@@ -33,13 +33,14 @@ const FILES = [
   'raft/peers.json',
 ]
 /** Expected top-level names. `checkpoint-signature` belongs to Consul's update check. */
-const KNOWN = new Set([
+export const KNOWN_NAMES: ReadonlySet<string> = new Set([
   ...FILES.map((name) => name.split('/')[0]!),
   'services',
   'checks',
   'checkpoint-signature',
-  'lost+found',
 ])
+
+const isKnown = (name: string) => KNOWN_NAMES.has(name) || name === LOST_AND_FOUND
 
 export interface Progress {
   part: 'state' | 'log'
@@ -53,6 +54,8 @@ export interface MigrateOptions {
   to: string
   /** Allows `to` to be a subdirectory of `from`. */
   nested?: boolean | undefined
+  /** Root has checked both directories, and keeps all other processes out of the new one (cli/migrate/as-root.ts). */
+  isPrivate?: boolean
   log: Log
   progress(now: Progress): void
   signal: AbortSignal
@@ -70,17 +73,22 @@ export interface MigrationResult {
   left: string[]
 }
 
-/** @throws DiskError that names the problem, after undoing all changes to the new directory */
-export async function migrateDataDir(options: MigrateOptions): Promise<MigrationResult> {
-  const { from, to, nested, log, progress, signal } = options
-  const isAllowed = nested && resolve(dirname(to)) === resolve(from) && !KNOWN.has(basename(to))
+/** @throws DiskError if the new directory is inside the old one, and may not be */
+export function checkTarget({ from, to, nested }: Pick<MigrateOptions, 'from' | 'to' | 'nested'>): void {
+  const isAllowed = nested && resolve(dirname(to)) === resolve(from) && !isKnown(basename(to))
   if (!isAllowed && `${resolve(to)}${sep}`.startsWith(`${resolve(from)}${sep}`)) {
     throw new DiskError('foreign', `"${to}" is inside "${from}", which must stay unchanged: choose another directory`)
   }
-  const old = await openConsulData(from)
+}
+
+/** @throws DiskError that names the problem, after undoing all changes to the new directory */
+export async function migrateDataDir(options: MigrateOptions): Promise<MigrationResult> {
+  const { from, to, isPrivate, log, progress, signal } = options
+  if (!isPrivate) checkTarget(options)
+  const old = await openConsulData(from, isPrivate)
   const source = await old.openLog()
   try {
-    const target = await makeData(to, old.owner, log)
+    const target = await makeData(to, log, isPrivate)
     try {
       let servers: string[] = []
       const onConfiguration = (found: Configuration) => {
@@ -99,7 +107,7 @@ export async function migrateDataDir(options: MigrateOptions): Promise<Migration
       await old.assertUnchanged()
       signal.throwIfAborted()
       await target.finish()
-      const left = old.names.filter((name) => !KNOWN.has(name)).sort()
+      const left = old.names.filter((name) => !isKnown(name)).sort()
       return { state, servers, files, registrations: { counts, unreadable }, left }
     } catch (error) {
       await target.discard()

@@ -5,11 +5,10 @@ import { runningAgents } from '../../../../src/cli/take-over/processes.ts'
 import { findProcessWithOpenFile } from '../../../../src/host/consul-data/in-use.ts'
 import { HASHICORP_PACKAGE, PACKAGE_FILE, ZIP_IN_USR_LOCAL as ZIP } from '../layouts/index.ts'
 import { systemdUnavailable } from '../systemd-machine.ts'
-import { INSTALL, LOCAL, openScene, PACKAGE, PEER, type Scene, until } from './scene.ts'
+import { INSTALL, LOCAL, OVERRIDE, openScene, PACKAGE, PEER, type Scene, until } from './scene.ts'
 
 const UNPACK = `dpkg --extract ${PACKAGE} /root/new`
 const FROM_ZIP = '/root/new/usr/bin/consul migrate take-over'
-const OVERRIDE = '/etc/systemd/system/consul.service.d/override.conf'
 
 async function isRefused({ run, pid, files }: Scene, command: string, reason: RegExp): Promise<void> {
   const before = [await pid(), await files()]

@@ -3,6 +3,7 @@
  * the way back. strace makes the system call that completes a step fail, or kills the command there.
  */
 import assert from 'node:assert/strict'
+import { basename } from 'node:path'
 import { suite, test } from 'node:test'
 import { LAYOUTS, type Layout } from '../layouts/index.ts'
 import { systemdUnavailable } from '../systemd-machine.ts'
@@ -10,6 +11,7 @@ import { INSTALL, LOCAL, openScene, PEER, put, type Role, type Scene, until } fr
 
 const DROP_INS = '/etc/systemd/system/consul.service.d'
 const HOLD = '/run/systemd/system/consul.service.d/take-over.conf'
+const DESCRIPTORS_MAX = 64
 const MODES = ['error=EIO', 'signal=KILL', 'signal=KILL and a crash'] as const
 
 /** The steps in their order, each with its system call and the path in it. */
@@ -27,11 +29,18 @@ function stepsOf({ executable }: Layout): [name: string, call: string, path: str
   ]
 }
 
+/** The command reaches the executable's directory through a descriptor. */
+function tracePaths(path: string): string {
+  const count = path.startsWith('/usr/') ? DESCRIPTORS_MAX : 0
+  const held = Array.from({ length: count }, (_, fd) => `/proc/self/fd/${fd}/${basename(path)}`)
+  return [path, ...held].map((each) => `--trace-path=${each}`).join(' ')
+}
+
 async function failEachStep(scene: Scene, layout: Layout, role: Role, rotation: number): Promise<void> {
   const { machine, run, serves } = scene
   for (const [at, [name, call, path]] of stepsOf(layout).entries()) {
     const mode = MODES[(at + rotation) % MODES.length]!
-    const inject = `--trace=/^${call} --inject=/^${call}:${mode.split(' ')[0]}:when=1 --trace-path=${path}`
+    const inject = `--trace=/^${call} --inject=/^${call}:${mode.split(' ')[0]}:when=1 ${tracePaths(path)}`
     const { status, output } = await run(`strace -f -o /dev/null ${inject} proconsul-take-over`)
     assert.notEqual(status, 0, `${name}, ${mode}: ${output}`)
     const mayHaveVoted = role === 'server' && at >= 4

@@ -10,6 +10,7 @@ export type Role = 'server' | 'client agent'
 
 export const LOCAL = 'http://127.0.0.1:8500/v1'
 export const PEER = 'http://127.0.0.2:8500/v1'
+export const OVERRIDE = '/etc/systemd/system/consul.service.d/override.conf'
 export const PACKAGE = '/var/cache/proconsul.deb'
 export const INSTALL = `env -C /root DEBIAN_FRONTEND=noninteractive apt-get install --yes --quiet --reinstall ${PACKAGE}`
 

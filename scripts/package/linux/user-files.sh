@@ -1,0 +1,66 @@
+# Reads and writes in directories that the agent's user may change, such as /etc/consul.d. That user can put a link in
+# place of any name there, at any time. So root never writes through a name, and acts as the user who decides where a
+# path leads, unless that is root alone.
+
+nobody=65534
+
+# Prints UID:GID with the rights of the first user who may replace a name on the way to $1, or nothing if only root may.
+# $2 counts the links that were followed.
+controller_of() (
+  [ "$1" != / ] && [ "${#2}" -lt 40 ] || exit 0
+  parent=$(dirname -- "$1")
+  found=$(controller_of "$parent" "${2-}")
+  [ -n "$found" ] || found=$(find -L "$parent" -maxdepth 0 '(' ! -uid 0 -o -perm /022 ')' -printf %U:%G 2>/dev/null || true)
+  if [ -n "$found" ]; then
+    echo "$found" | sed "s/^0:/$nobody:/; s/:0\$/:$nobody/"
+  elif [ -L "$1" ]; then
+    target=$(readlink -- "$1")
+    case $target in /*) ;; *) target=$parent/$target ;; esac
+    controller_of "$target" "${2-}x"
+  fi
+)
+
+# Runs a command as UID:GID, or as root if $1 is empty.
+run_as() (
+  user=$1
+  shift
+  cd /
+  if [ -n "$user" ]; then exec timeout 60 chroot --userspec="$user" --groups= / "$@"; else exec "$@"; fi
+)
+
+# Copies a file or a link with its owner, and follows a link at neither end.
+copy_entry() { timeout 60 cp --no-dereference --preserve=all --remove-destination --no-target-directory -- "$1" "$2"; }
+
+# Copies the file or link $1 to $2, in a directory of root's.
+save_entry() (
+  user=$(controller_of "$(dirname -- "$1")")
+  [ -n "$user" ] || { copy_entry "$1" "$2"; exit; }
+  rm -f -- "$2"
+  if [ -L "$1" ]; then
+    ln -sT -- "$(run_as "$user" readlink -- "$1")" "$2"
+  else
+    run_as "$user" cat -- "$1" >"$2" && chmod --reference="$1" -- "$2" || { rm -f -- "$2"; exit 1; }
+  fi
+)
+
+# Copies the file or link $1, from a directory of root's, to $2.
+place_entry() (
+  user=$(controller_of "$(dirname -- "$2")")
+  if [ -z "$user" ]; then
+    copy_entry "$1" "$2"
+  elif [ -L "$1" ]; then
+    run_as "$user" ln -sT -- "$(readlink -- "$1")" "$2"
+  else
+    cat -- "$1" | run_as "$user" sh -c 'umask 077 && cat >"$1" && chmod "$2" "$1"' sh "$2" "$(stat -c %a -- "$1")"
+  fi
+)
+
+# Runs a command that links or renames within the directory of $1, and so follows no link in it.
+beside() (
+  user=$(controller_of "$(dirname -- "$1")")
+  shift
+  run_as "$user" "$@"
+)
+
+# Whether the program $1 contains the text $2. Running it could run an operator's script.
+has_mark() { run_as $nobody:$nobody grep -qsF -- "$2" "$1" </dev/null; }

@@ -1,0 +1,63 @@
+/** Runs a task (tasks.ts) as another user, in a child process (helper.ts). */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import type { Millis } from '../../base/text/units.ts'
+import { groupsOf, isRoot, type User } from '../../host/process/accounts.ts'
+import { type TaskReply, type TaskRequest, userHelperCommand } from './helper.ts'
+import type { TaskInput, TaskName, TaskResult } from './tasks.ts'
+
+/** The user can stop the process, or make it read a FIFO. Long work prints its progress. */
+const SILENCE_MS_MAX: Millis = 300_000
+/** After the standard streams and the IPC channel. */
+const FIRST_PASSED_FD = 4
+
+export interface TaskOptions {
+  signal?: AbortSignal
+  print?(line: string): void
+  /** Descriptors that the task can use by `passedPath`. */
+  passed?: readonly number[]
+}
+
+/** The path at which a task finds the descriptor at that position of `passed`. */
+export const passedPath = (position: number) => `/proc/self/fd/${FIRST_PASSED_FD + position}`
+
+/** The process has ended when this settles. If this command is not root, the task has the command's own rights. */
+export async function asUser<Name extends TaskName>(
+  { uid, gid, groups }: User,
+  task: Name,
+  input: TaskInput<Name>,
+  { signal, print, passed = [] }: TaskOptions = {},
+): Promise<TaskResult<Name>> {
+  signal?.throwIfAborted()
+  const user = isRoot() && uid !== 0 ? { uid, gid, groups: groups ?? groupsOf(uid) } : undefined
+  // It gets neither the operator's terminal, nor the tokens in the operator's environment.
+  const child = spawn(...userHelperCommand(), {
+    cwd: '/',
+    env: { PATH: process.env.PATH },
+    detached: true,
+    serialization: 'advanced',
+    stdio: ['ignore', 'ignore', 'ignore', 'ipc', ...passed],
+  })
+  let outcome: Exclude<TaskReply, { kind: 'progress' }> | undefined
+  const end = (reply: typeof outcome) => {
+    outcome ??= reply
+    child.kill('SIGKILL')
+  }
+  const interrupt = () => end({ kind: 'error', message: 'it was interrupted' })
+  const silence = `the process of user ${uid} has made no progress in ${SILENCE_MS_MAX / 1000}s`
+  const timer = setTimeout(() => end({ kind: 'error', message: silence }), SILENCE_MS_MAX)
+  signal?.addEventListener('abort', interrupt)
+  child.on('message', (reply: TaskReply) => {
+    timer.refresh()
+    if (reply.kind === 'progress') print?.(reply.line)
+    else end(reply)
+  })
+  // If the process is gone already, its exit says more than a broken channel.
+  child.send({ user, task, input } satisfies TaskRequest, () => {})
+  const [code, killedBy] = await once(child, 'exit').finally(() => {
+    clearTimeout(timer)
+    signal?.removeEventListener('abort', interrupt)
+  })
+  if (outcome?.kind === 'result') return outcome.value as TaskResult<Name>
+  throw new Error(outcome?.message ?? `the process of user ${uid} has ended with ${killedBy ?? `status ${code}`}`)
+}

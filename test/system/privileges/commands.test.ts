@@ -1,0 +1,82 @@
+/** Commands that root runs give the agent's user nothing through its links, and follow those of the operator. */
+import assert from 'node:assert/strict'
+import { CONSUL } from '../../support/process.ts'
+import { AS_AGENT, privilegeTest, UNPACK } from './machine.ts'
+
+const OLD_DATA = `${UNPACK} /opt/consul; chown -R consul: /opt/consul`
+const MIGRATE = `${CONSUL} migrate data`
+const INIT = `${CONSUL} cluster init -bind=127.0.0.1 -node=box -skip-network-check`
+/** A stopped server. Without a running systemd, a take-over only changes the files. */
+const SERVICE = `${OLD_DATA}
+  echo 'server = true  data_dir = "/opt/consul"  bind_addr = "127.0.0.1"' >/etc/consul.d/consul.hcl
+  printf '#!/bin/sh\\ntouch /tmp/has-run\\n' >/usr/local/bin/consul; chmod 755 /usr/local/bin/consul
+  printf '[Service]\\nUser=consul\\nExecStart=/usr/local/bin/consul agent -config-dir=/etc/consul.d\\n' \\
+    >/etc/systemd/system/consul.service`
+const TAKE_OVER = `${CONSUL} migrate take-over -unit=consul`
+const ownersIn = (path: string) => `find ${path}/ -printf '%u\\n' | sort -u`
+
+privilegeTest("migrate data copies no file that the data's owner cannot read", ({ sh, fails }) => {
+  // The directory's group is root's, as after `chown consul`.
+  sh(`${OLD_DATA}; chgrp -R root /opt/consul; ${AS_AGENT} ln -sf /srv/roots/secret /opt/consul/acl-tokens.json`)
+  assert.match(fails(`${MIGRATE} /opt/consul /srv/new`), /"\/opt\/consul\/acl-tokens.json": permission denied/)
+  sh('test ! -e /srv/new')
+})
+
+privilegeTest("no command gives away a directory behind the agent's link", ({ sh, fails }) => {
+  sh(`${SERVICE}; cp -a /opt/consul /srv/copy; ${AS_AGENT} ln -s /srv/roots/empty /opt/consul/new`)
+  for (const command of [
+    `${MIGRATE} -nested /opt/consul /opt/consul/new`,
+    `${MIGRATE} /srv/copy /opt/consul/new/below`,
+    `${TAKE_OVER} /opt/consul /opt/consul/new`,
+    `${CONSUL} snapshot restore -data-dir=/opt/consul/new /mnt/backup.snap`,
+  ]) {
+    assert.match(fails(command), /a link of user \d+ leads .* to "\/srv\/roots\/empty"/, command)
+  }
+})
+
+privilegeTest("migrate data works with the operator's links, mounts, private parents and owners", ({ sh }) => {
+  sh(`${OLD_DATA}; install -d -m 700 /srv/private; cp -a /opt/consul /srv/private/old
+    install -d -o consul /srv/linked /srv/given; ln -s /srv/linked /opt/consul/linked
+    mkdir /srv/mounted /srv/of-root; mount -t tmpfs -o uid=$(id -u consul),mode=750 none /srv/mounted
+    ${UNPACK} /srv/of-root`)
+  for (const [from, to] of [
+    ['/srv/private/old', '/srv/private/new'],
+    ['/opt/consul', '/opt/consul/linked'],
+    ['/opt/consul', '/srv/mounted'],
+    ['/srv/of-root', '/srv/given'],
+  ] as const) {
+    assert.match(sh(`${MIGRATE} -nested ${from} ${to}`), /up to index 68/)
+    assert.equal(sh(ownersIn(to)), 'consul', to)
+  }
+  assert.equal(sh('stat -c %a /srv/mounted'), '750')
+  // An agent that runs as root, in the directory that a package has made.
+  sh(`chown -R root /opt/consul/*; ${MIGRATE} /opt/consul /srv/new`)
+  assert.equal(sh(ownersIn('/srv/new')), 'root')
+})
+
+privilegeTest("a take-over reads the data and the configuration as the agent's user", ({ sh, fails }) => {
+  sh(`${SERVICE}; install -m 600 /dev/null /srv/other.hcl; ${AS_AGENT} ln -s /srv/other.hcl /etc/consul.d`)
+  assert.match(fails(TAKE_OVER), /other.hcl.*permission denied/)
+  sh(`rm /etc/consul.d/other.hcl; ${AS_AGENT} ln -sf /srv/roots/secret /opt/consul/acl-tokens.json`)
+  assert.match(fails(TAKE_OVER), /acl-tokens.json": permission denied.*Consul is stopped, as before/s)
+  sh('test ! -e /var/lib/proconsul')
+})
+
+privilegeTest("a take-over runs no script, and uses the operator's link in the old directory", ({ sh }) => {
+  sh(`${SERVICE}; mkdir /srv/volume; ln -s /srv/volume /opt/consul/new`)
+  sh(`${TAKE_OVER} -dry-run /opt/consul /opt/consul/new; ${TAKE_OVER} /opt/consul /opt/consul/new`)
+  assert.equal(sh(`test ! -e /tmp/has-run; ${ownersIn('/srv/volume')}`), 'consul')
+})
+
+privilegeTest("cluster init follows the agent's links only to what that user has", ({ sh, fails }) => {
+  sh(`${AS_AGENT} ln -s /srv/roots/empty /etc/consul.d/cluster`)
+  assert.match(fails(INIT), /a link of user/)
+  sh(`rm /etc/consul.d/cluster; ${AS_AGENT} mkdir /etc/consul.d/cluster
+    ${AS_AGENT} ln -s /srv/roots/secret /etc/consul.d/cluster/credential`)
+  assert.match(fails(INIT), /a link of user/)
+  sh(`rm /etc/consul.d/cluster/credential; echo "acl_master_token = \\"$(cat /srv/roots/secret)\\"" >/srv/other.hcl
+    chmod 600 /srv/other.hcl; ${AS_AGENT} ln -s /srv/other.hcl /etc/consul.d/other.hcl`)
+  assert.match(fails(INIT), /a link of user/)
+  sh(`echo 'log_level = "warn"' >/srv/other.hcl; chmod 644 /srv/other.hcl; ${INIT}; ${CONSUL} cluster code`)
+  assert.equal(sh(ownersIn('/etc/consul.d')), 'consul')
+})
