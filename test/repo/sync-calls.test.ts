@@ -14,6 +14,7 @@ const SYNC_CALL = /\b\w+Sync\b[^;=]*?\}( from | = process\.getBuiltinModule\()'n
 
 const ALLOWED = {
   'only in commands that prepare a machine': [
+    'host/consul-data/stale-guard.ts',
     'host/disk/claimed-directory.ts',
     'host/disk/pinned-path.ts',
     'host/process/accounts.ts',

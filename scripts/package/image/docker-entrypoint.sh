@@ -35,7 +35,7 @@ as_agent() {
 
 # Whether a link that root has not made is on the way to $1. $2 counts the links that were followed.
 has_users_link() (
-  case $1 in / | .) exit 1 ;; esac
+  case $1 in / | // | .) exit 1 ;; esac
   parent=$(dirname -- "$1")
   if has_users_link "$parent" "$2"; then exit 0; fi
   [ -L "$1" ] || exit 1
@@ -52,6 +52,7 @@ write_local_config() {
   # Root may have written the file in an earlier start.
   if as_agent sh -c "$write || { rm -f \"\$0\" && $write; }" "$config/local.json"; then return; fi
   # The agent cannot replace a mount point, or a file in a directory that has stayed root's.
+  [ "$(stat -L -c %u "$config")" = 0 ] || grep -qF " $config/local.json " /proc/self/mountinfo || return 1
   ! has_users_link "$config/local.json" && sh -c "$write" "$config/local.json"
 }
 

@@ -19,14 +19,15 @@ has_systemd() { [ -d /run/systemd/system ]; }
 reload_systemd() { if has_systemd; then systemctl daemon-reload || true; fi; }
 is_active() { systemctl --quiet is-active "$1" 2>/dev/null; }
 is_unpacked() { [ -e /usr/sbin/proconsul-take-over ]; }
-is_pinned() { [ -e "/etc/systemd/system/$1.d/$pin" ]; }
+# An empty drop-in hides that of the template.
+is_pinned() { [ -s "/etc/systemd/system/$1.d/$pin" ]; }
 make_state() { install -d -m 700 $state; }
 
 # Prints the unit to which each file on standard input belongs, as its unit file or a drop-in.
 units_of_files() { sed -E 's!\.d/[^/]*$!!; s!.*/!!' | sort -u; }
 
 # Prints the units that have the drop-in $1.
-units_with() { find /etc/systemd/system/ -mindepth 2 -maxdepth 2 -name "$1" 2>/dev/null | units_of_files; }
+units_with() { find /etc/systemd/system/ -mindepth 2 -maxdepth 2 -name "$1" ! -empty 2>/dev/null | units_of_files; }
 
 # Runs grep on the unit files and drop-ins of all services.
 grep_services() {

@@ -48,7 +48,7 @@ save_links() {
 # The agent's user may delete a file meanwhile, which must not fail the installation.
 save_below() {
   save_directory "$1" "$(dirname -- "$2")"
-  save_entry "$2" "$1$2" || echo 'A file of Consul could not be saved.' >&2
+  save_entry "$2" "$1$2" || ! exists "$2" || { warn_of 'Could not save' "$2" && is_users_path "$2"; }
 }
 
 save_directory() (
@@ -179,7 +179,7 @@ put_back_files() {
       beside "$path" mv --no-target-directory "$path.rpmsave" "$path"
     else
       place_entry "$1$path" "$path"
-    fi || echo 'A file of Consul could not be put back.' >&2
+    fi || { warn_of 'Could not put back' "$path" && is_users_path "$path"; }
   done
 }
 
@@ -194,7 +194,7 @@ give_back() {
   elif cmp -s $saved_command $command; then
     rm $saved_command
   fi
-  units_with $pin | while read -r service; do remove_drop_in "/etc/systemd/system/$service.d/$pin"; done
+  for file in /etc/systemd/system/*.d/"$pin"; do remove_drop_in "$file"; done
   release_service
   forget
   rm -rf $state/replaced

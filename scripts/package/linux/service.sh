@@ -31,6 +31,8 @@ configure() {
   # Its instances stay registered meanwhile.
   if has_systemd; then systemctl try-restart $sync_service || true; fi
   if old=$(proconsul-take-over --find); then set_stale_settings_aside; else old= && resume_take_over; fi
+  # Release 0.6.0 left the data of its take-overs unguarded. The command reports its own failures.
+  if [ -n "$(units_with $take_over)" ]; then proconsul-take-over --guard || true; fi
   advise "$old"
 }
 
@@ -94,7 +96,12 @@ resume_take_over() {
     if is_active "$service"; then return; fi
   done
   put_back_files $state/taken-over
-  for service in $services; do rm -f "/etc/systemd/system/$service.d/$pin"; done
+  for service in $services; do
+    rm -f "/etc/systemd/system/$service.d/$pin"
+    if is_pinned "${service%%@*}@.service"; then
+      case $service in *@*) : >"/etc/systemd/system/$service.d/$pin" ;; esac
+    fi
+  done
   while IFS= read -r path; do
     if exists "$path" && ! exists "$path.before-proconsul"; then
       beside "$path" mv --no-target-directory "$path" "$path.before-proconsul" &&
@@ -168,4 +175,5 @@ undo_take_over() {
     done >>$state/taken-over-commands
   for file in /etc/systemd/system/*.d/"$take_over"; do remove_drop_in "$file"; done
   echo "Consul's data is as old as the take-over, so its service stays stopped and disabled."
+  echo "On a server, Consul starts only once raft/peers.json in its data directory is deleted. Read that file first."
 }

@@ -10,7 +10,11 @@ controller_of() (
   [ "$1" != / ] && [ "${#2}" -lt 40 ] || exit 0
   parent=$(dirname -- "$1")
   found=$(controller_of "$parent" "${2-}")
-  [ -n "$found" ] || found=$(find -L "$parent" -maxdepth 0 '(' ! -uid 0 -o -perm /022 ')' -printf %U:%G 2>/dev/null || true)
+  case $parent in
+    # Whoever may write these has root's rights already.
+    / | /etc | /usr | /lib | /usr/lib | */systemd | */systemd/system) ;;
+    *) [ -n "$found" ] || found=$(writer_of "$parent") ;;
+  esac
   if [ -n "$found" ]; then
     echo "$found" | sed "s/^0:/$nobody:/; s/:0\$/:$nobody/"
   elif [ -L "$1" ]; then
@@ -19,6 +23,17 @@ controller_of() (
     controller_of "$target" "${2-}x"
   fi
 )
+
+# Prints UID:GID of the directory $1 if a user other than root may write it.
+writer_of() {
+  find -L "$1" -maxdepth 0 '(' ! -uid 0 -o -perm /002 -o -perm /020 ! -gid 0 ')' -printf %U:%G 2>/dev/null || true
+}
+
+# Whether the way to the directory of $1 is in a user's hands. That user may be unable to read or write the file.
+is_users_path() { [ -n "$(controller_of "$(dirname -- "$1")")" ]; }
+
+# Prints a message with a path that a user has chosen.
+warn_of() { printf '%s %s\n' "$1" "$(printf %s "$2" | tr -d '[:cntrl:]')" >&2; }
 
 # Runs a command as UID:GID, or as root if $1 is empty.
 run_as() (

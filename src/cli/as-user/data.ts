@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, lstatSync, mkdtempSync, readdirSync, realpathSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
+import { isGuarded } from '../../host/consul-data/stale-guard.ts'
 import { LAYOUT_FILE, readLayout } from '../../host/disk/layout.ts'
 import { LOST_AND_FOUND } from '../../host/disk/new-data.ts'
 import { syncFolder } from '../../host/process/platform/files.ts'
@@ -13,6 +14,8 @@ export interface OldData {
   content: 'server' | 'client' | 'proconsul' | 'nothing'
   /** The newest change of the files that a running Consul writes. */
   changedAt: number
+  /** A take-over has made it stale, and Consul cannot start on it. */
+  isGuarded: boolean
   bytes: number
   device: number
 }
@@ -47,6 +50,7 @@ export function inspectOldDir(path: string): OldData {
     realPath: attempt(() => realpathSync(path)) ?? path,
     content: has(LAYOUT_FILE) ? 'proconsul' : consulContent,
     changedAt: written.reduce((newest, { mtimeMs }) => Math.max(newest, mtimeMs), 0),
+    isGuarded: isGuarded(path),
     bytes: CONVERTED.flatMap((name) => filesIn(join(path, name))).reduce((sum, { size }) => sum + size, 0),
     device: attempt(() => statSync(path).dev) ?? 0,
   }

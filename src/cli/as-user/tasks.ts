@@ -4,10 +4,13 @@
  */
 import { type MigrateOptions, migrateDataDir } from '../../agent/operations/migrate/migrate.ts'
 import { makeLog } from '../../base/logging/log.ts'
+import { addGuard, removeGuard } from '../../host/consul-data/stale-guard.ts'
+import { markUnstarted, preventFirstStart } from '../../host/disk/first-start.ts'
 import { progressLines } from '../migrate/data.ts'
 import { configuredPaths, loadAgentConfig } from './config.ts'
 import * as data from './data.ts'
 import { identifyProgram } from './program.ts'
+import { readText, writeText } from './text-file.ts'
 
 type Print = (line: string) => void
 
@@ -27,6 +30,12 @@ export const TASKS = {
   configuredPaths,
   identifyProgram,
   migrate,
+  readText,
+  writeText: ({ path, text }: { path: string; text: string }) => writeText(path, text),
+  markUnstarted,
+  preventFirstStart,
+  addGuard,
+  removeGuard,
   inspectOldDir: data.inspectOldDir,
   makeScratchDir: data.makeScratchDir,
   removeScratchDir: data.removeScratchDir,

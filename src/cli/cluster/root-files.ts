@@ -24,22 +24,31 @@ import { userOwning } from '../../host/process/accounts.ts'
 const READ_MS_MAX: Millis = 30_000
 const FOLDER_MODE = 0o755
 
-/** If a user's link leads to a file of someone else, that user reads it. */
-function readAsRoot(path: string): Buffer {
+/**
+ * If a user's link leads to a file of someone else, that user reads it.
+ * @param owner reads any file that is not its own, since it may have moved one of root's here
+ */
+function readAsRoot(path: string, owner?: FileOwner): Buffer {
   const pinned = pinPath(path)
   try {
     if (pinned.missing.length > 0) throw missingError(path)
-    return isMisled(pinned) ? readAsLinkOwner(path, path, pinned) : readFileSync(pinned.path)
+    if (isMisled(pinned)) return readAsLinkOwner(path, path, pinned)
+    if (owner === undefined || owner.uid === pinned.stats.uid) return readFileSync(pinned.path)
+    return readAsUser(path, owner, `user ${owner.uid}, who owns its directory, cannot read ${path}`)
   } finally {
     pinned.close()
   }
 }
 
 function readAsLinkOwner(path: string, link: string, pinned: PinnedPath): Buffer {
-  const { uid, gid } = userOwning({ uid: pinned.linkOwners[0] ?? 0, gid: 0 })
+  return readAsUser(path, { uid: pinned.linkOwners[0] ?? 0, gid: 0 }, misledMessage(link, pinned))
+}
+
+function readAsUser(path: string, owner: FileOwner, refusal: string): Buffer {
+  const { uid, gid } = userOwning(owner)
   const options = { uid, gid, env: { PATH: process.env.PATH }, timeout: READ_MS_MAX }
   const { status, stdout } = spawnSync('cat', ['--', path], options)
-  if (status !== 0) throw new Error(misledMessage(link, pinned))
+  if (status !== 0) throw new Error(refusal)
   return stdout
 }
 
@@ -67,7 +76,7 @@ export function rootFiles(owner: FileOwner | undefined): FolderFiles {
   const inParent = (path: string, use: (held: string) => Promise<void>) =>
     withTrusted(dirname(path), (parent) => use(`${parent}/${basename(path)}`))
   return {
-    read: async (path) => readAsRoot(path),
+    read: async (path) => readAsRoot(path, owner),
     write: (path, text, options) => inParent(path, (held) => writeWholeFile(held, text, { ...options, owner })),
     remove: (path) => inParent(path, OWN_FILES.remove),
     async makeFolder(path) {

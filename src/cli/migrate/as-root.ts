@@ -33,8 +33,8 @@ export async function migrateAsRoot(request: Request, options: TaskOptions): Pro
   try {
     if (source.missing.length > 0) throw new DiskError('io', `data directory "${from}": no such directory`)
     // The child process cannot see the files of other users' processes.
-    const process = findProcessWithOpenFile(`${source.realPath}/`)
-    if (process !== undefined) throw inUseError(from, process)
+    const holder = findProcessWithOpenFile(`${source.realPath}/`)
+    if (holder !== undefined) throw inUseError(from, holder)
     const author = authorOf(source)
     const ownerIfNew = author.uid === source.stats.uid ? source.stats : author
     const result = await fillAsRoot(
@@ -49,13 +49,19 @@ export async function migrateAsRoot(request: Request, options: TaskOptions): Pro
   }
 }
 
-/** The user as whom root may look at a data directory that the operator has named. */
-export function userOfData(path: string): User {
+/**
+ * The user as whom root may read and write a data directory that the operator has named. It is root only if no other
+ * user can change that directory.
+ */
+export function userOfData(path: string): User | undefined {
   const pinned = pinPath(path)
   try {
     const [linkOwner] = pinned.linkOwners
     if (linkOwner !== undefined) return userOwning({ uid: linkOwner, gid: 0 })
-    return userOwning(pinned.missing.length > 0 ? pinned.stats : authorOf(pinned))
+    const author = pinned.missing.length > 0 ? pinned.stats : authorOf(pinned)
+    const shared = [pinned.stats, ...pinned.searched].find((directory) => !isRootOnly(directory))
+    if (author.uid !== 0 || shared === undefined) return userOwning(author)
+    return shared.uid === 0 ? undefined : userOwning(shared)
   } finally {
     pinned.close()
   }

@@ -34,20 +34,24 @@ export const commands = {
     $ sudo consul migrate take-over -dry-run
     $ sudo consul migrate take-over
 
-It checks that Proconsul can start there and that the cluster can spare a server, stops Consul without leaving, converts its data into a new directory, /var/lib/proconsul by default, and succeeds once Proconsul is healthy. After a failure Consul runs as before, unless a server has already started Proconsul and may have voted. If the command is interrupted, run it again.
+It checks that Proconsul can start there and that the cluster can spare a server, stops Consul without leaving, converts its data into a new directory, /var/lib/proconsul by default, and succeeds once Proconsul is healthy. After a failure Consul runs as before, unless a server has already opened its Raft log and may have voted. If the command is interrupted, run it again.
 
 It needs no token, except to transfer the leadership of a server (operator:write).`,
     flags: [
       ...FLAGS,
       boolFlag('dry-run', 'Print the plan and make the checks, but change nothing.'),
       boolFlag('find', 'Only print the Consul data directory that has to be migrated, or fail if there is none.'),
+      boolFlag('guard', 'Only keep Consul from starting on the stale data of earlier take-overs, as the packages do.'),
       boolFlag('force', 'Go on although the cluster cannot spare the server, or Consul or the trial start has failed.'),
     ],
     async run(io, flags, paths) {
       if (paths.length > 2) return fail(io, `Too many arguments (expected at most 2, got ${paths.length})`)
       const [oldDir, newDir] = paths.map((path) => resolve(path))
       if (flags.find) return findData(io, flags.unit, oldDir)
-      return asRoot(io, flags, async (session, unit) => {
+      if (flags.guard && flags['dry-run']) return fail(io, 'Pass either -guard or -dry-run')
+      if (flags.guard) return asRoot(io, flags, guardData)
+      return asRoot(io, flags, async (session) => {
+        const unit = await unitOf(session, flags)
         const { takeOver } = await import('./take-over.ts')
         return takeOver(session, unit, { oldDir, newDir }, flags['dry-run'] === true)
       })
@@ -67,26 +71,32 @@ A server needs -data. With "empty" it is removed from the Raft peers (operator:w
       const { data } = flags
       if (rest.length > 0) return fail(io, `Too many arguments (expected 0, got ${rest.length})`)
       if (data !== undefined && data !== 'empty' && data !== 'old') return fail(io, '-data must be "empty" or "old"')
-      return asRoot(io, flags, async (session, unit) => (await import('./go-back.ts')).goBack(session, unit, data))
+      return asRoot(io, flags, async (session) =>
+        (await import('./go-back.ts')).goBack(session, await unitOf(session, flags), data),
+      )
     },
   }),
 }
 
-async function asRoot(
-  io: Io,
-  flags: FlagValues,
-  run: (session: Session, unit: string) => Promise<number>,
-): Promise<number> {
+async function asRoot(io: Io, flags: FlagValues, run: (session: Session) => Promise<number>): Promise<number> {
   if (!isLinux) return fail(io, 'This command is for systemd. Elsewhere, use: consul migrate data')
   if (process.getuid?.() !== 0) return fail(io, 'Run this as root')
-  const [{ inSession }, { chooseUnit }] = await Promise.all([import('./session.ts'), import('./inspect.ts')])
+  const { inSession } = await import('./session.ts')
   const timeoutMs = flags.timeout === undefined ? TIMEOUT_MS : flags.timeout / NANOS_PER_MS
   try {
     const options = { io, http: flags, timeoutMs, force: flags.force === true }
-    return await inSession(options, async (session) => run(session, await chooseUnit(flags.unit, session.host)))
+    return await inSession(options, run)
   } catch (error) {
     return fail(io, `Error migrating: ${messageOf(error)}`)
   }
+}
+
+async function unitOf({ host }: Session, { unit }: FlagValues): Promise<string> {
+  return (await import('./inspect.ts')).chooseUnit(unit, host)
+}
+
+async function guardData({ io }: Session): Promise<number> {
+  return (await (await import('./guard.ts')).guardEarlierTakeOvers(io)) ? 0 : 1
 }
 
 async function findData(io: Io, unit: string | undefined, oldDir: string | undefined): Promise<number> {

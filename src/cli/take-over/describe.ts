@@ -1,4 +1,5 @@
 /** The texts that tell an operator what a take-over will do, and how to undo it. */
+import { GUARD_FILE } from '../../host/consul-data/stale-guard.ts'
 import { shellWord } from '../kv/display.ts'
 import type { Plan } from './facts.ts'
 import { DEFAULT_UNIT, dropInFile, savedExecutable, settingsFile } from './paths.ts'
@@ -15,6 +16,7 @@ export function describePlan(plan: Plan): string {
         : 'Stop Consul without leaving the cluster.'),
     `Convert ${oldDir} into ${newDir}, and set that in ${settingsFile(unit)}.`,
     `Write ${dropInFile(unit)}.`,
+    isServer && `Write ${oldDir}/${GUARD_FILE}, which keeps Consul from starting on its stale data.`,
     install?.how === 'link' && `Make ${executable} a link to ${install.from}.`,
     install?.how === 'copy' && `Copy ${install.from} to ${executable}.`,
     !plan.wasEnabled && `Enable ${unit}.`,

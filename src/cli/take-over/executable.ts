@@ -31,12 +31,12 @@ const PROGRAM_MODE = 0o755
 /** A dangling link counts too. */
 const exists = (path: string) => attempt(() => lstatSync(path)) !== undefined
 
-/** Whether that user can put another file at the executable's path. */
-export function isReplaceableBy({ uid, gid, groups = groupsOf(uid) }: User, executable: string): boolean {
+/** Whether that user can make the path lead to another file. */
+export function isReplaceableBy({ uid, gid, groups = groupsOf(uid) }: User, path: string): boolean {
   if (uid === 0) return false
-  const { searched, stats, close } = pinPath(dirname(executable))
+  const { searched, close } = pinPath(path)
   close()
-  return [...searched, stats].some((directory) => {
+  return searched.some((directory) => {
     const isInGroup = [gid, ...groups].includes(directory.gid)
     return directory.uid === uid || (directory.mode & (isInGroup ? constants.S_IWGRP : constants.S_IWOTH)) !== 0
   })

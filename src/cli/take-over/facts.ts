@@ -38,8 +38,6 @@ export interface Service {
   loadState: string
   isEnabled: boolean
   mainPid: number
-  /** The running units that stop whenever this one does (`BindsTo`). */
-  boundUnits: string[]
   /** The section [Service], without the drop-ins of a take-over. */
   directives: Directive[]
   /** The unit file and its drop-ins, as `systemctl cat` prints them. */
@@ -147,15 +145,23 @@ export interface Plan {
   dropIn: string
   /** Other units that run Consul from the same executable, and must go on doing so. */
   sharingUnits: string[]
+  /** Always empty. Release 0.6.0 needs the field to read the record. */
   boundUnits: string[]
   warnings: string[]
 }
 
 /**
- * `preparing`: only Consul has run, and everything can be undone. `switched`: Proconsul may have started, and a server
- * may have voted. `done`: Proconsul has been healthy.
+ * `preparing`: only Consul has run, and everything can be undone. `switched`: Proconsul may have started. Whether a
+ * server may have voted is in its data directory (host/disk/first-start.ts). `done`: Proconsul has been healthy.
  */
 export type Phase = 'preparing' | 'switched' | 'done'
+
+/** The units that ran before the agent was stopped. */
+export interface RunningUnits {
+  all: string[]
+  /** Those that depend on the agent's unit, or are ordered after it. */
+  related: string[]
+}
 
 export interface TakeOverRecord {
   phase: Phase
@@ -164,6 +170,8 @@ export interface TakeOverRecord {
   convertedChangeAt: number
   /** The RPC addresses of the other servers in that data. */
   otherServers: string[]
+  /** Set while a take-over or a way back is unfinished. */
+  units?: RunningUnits | undefined
   /** The arguments may contain secrets, so only root can read the record. */
   launch: Invocation
 }

@@ -10,11 +10,13 @@ import { wayBack } from './describe.ts'
 import { oldUserOf } from './directories.ts'
 import type { TakeOverRecord } from './facts.ts'
 import * as files from './files.ts'
+import { runsConsul } from './guard.ts'
 import { healthOnceStarted } from './health.ts'
 import { findLaunch, loadAgentConfig } from './launch.ts'
+import { noteRunningUnits } from './other-units.ts'
 import { savedExecutable } from './paths.ts'
-import { readRecord, removeRecord } from './record.ts'
-import { productOf, rollBack, startConsul, stopProconsul } from './roll-back.ts'
+import { readRecord, removeRecord, writeRecord } from './record.ts'
+import { preventVote, rollBack, startConsul, stopProconsul } from './roll-back.ts'
 import type { Servers } from './servers.ts'
 import { release } from './service.ts'
 import type { Session } from './session.ts'
@@ -34,13 +36,14 @@ export async function goBack(session: Session, name: string, data: ServerData | 
   if (record === undefined)
     return fail(io, `No take-over of ${service.unit} is on record. See: consul help guides/migrate going-back`)
   const { plan } = record
-  if (record.phase === 'preparing') {
-    await rollBack(session, record)
+  const hasNotVoted = record.phase === 'switched' && plan.isServer && (await preventVote(plan))
+  if (record.phase === 'preparing' || hasNotVoted) {
+    await rollBack(session, { ...record, units: await noteRunningUnits(record) })
     io.out('The interrupted take-over is undone.')
     return 0
   }
   // An earlier run may have got as far as starting Consul.
-  const isConsul = productOf(plan.unit) === 'consul'
+  const isConsul = await runsConsul(plan)
   if (plan.isServer && data === undefined && !isConsul) return fail(io, `A server needs -data.\n${wayBack(plan)}`)
   const found = await findLaunch(service, undefined)
   const launch = found ?? record.launch
@@ -49,6 +52,7 @@ export async function goBack(session: Session, name: string, data: ServerData | 
   const health = healthOnceStarted(session, launch, user)
   const problem = async () => (await health.get()).problem()
   let staysStopped = false
+  let units = await noteRunningUnits(record)
   try {
     // A client agent whose API this command cannot use now would seem unhealthy afterwards too.
     const canAsk = plan.isServer || (await problem().catch(() => false)) !== false
@@ -63,6 +67,9 @@ export async function goBack(session: Session, name: string, data: ServerData | 
         if (servers !== undefined)
           await retire(session, record, await loadAgentConfig(launch, user, session.host), servers)
       }
+      // The wait for this server's turn may have been long.
+      units = await noteRunningUnits(record)
+      await writeRecord({ ...record, units })
       await stopProconsul(session, plan)
       const startsEmpty = plan.isServer && data === 'empty'
       const aside = startsEmpty ? await asUser(oldUserOf(plan), 'setRaftAside', plan.oldDir) : undefined
@@ -70,7 +77,7 @@ export async function goBack(session: Session, name: string, data: ServerData | 
     }
     await files.switchToConsul(plan)
     if (staysStopped) await release(plan)
-    else await startConsul(session, plan, async () => (session.force || !canAsk ? undefined : problem()))
+    else await startConsul(session, plan, units, async () => (session.force || !canAsk ? undefined : problem()))
     await removeRecord(plan.unit)
   } finally {
     health.close()

@@ -31,6 +31,7 @@ import {
   PACKAGED_EXECUTABLE,
   savedExecutable,
   settingsFile,
+  stagedExecutable,
   USUAL_DATA_DIRS,
 } from './paths.ts'
 import { awaitsTakeOver, ownAgent } from './plan.ts'
@@ -137,7 +138,8 @@ async function inspectExecutable(
     kind,
     fileId,
     savedFileId,
-    isReplaceable: isReplaceableBy(user, path),
+    // A link at the path itself is replaced, so its target does not count.
+    isReplaceable: isReplaceableBy(user, stagedExecutable(path)),
     mayCopyRunning: runsAnotherFile && mayCopyExecutable(running, path),
     proconsulVersion: /^Proconsul v(\S+)/m.exec(version)?.[1],
     package: /^([^\s:]+): /m.exec(dpkg)?.[1] ?? (rpm || undefined),

@@ -17,6 +17,9 @@ const suffixOf = (unit: string) =>
 export const defaultDataDir = (unit: string) => `/var/lib/proconsul${suffixOf(unit)}`
 export const settingsFile = (unit: string) => `/etc/default/proconsul${suffixOf(unit)}`
 
+/** The template of an instance, whose drop-ins apply to it too. Any other unit is its own. */
+export const templateOf = (unit: string) => unit.replace(/^([^@]*)@.*\./, '$1@.')
+
 /** Adapts the unit to Proconsul. */
 export const dropInFile = (unit: string) => `/etc/systemd/system/${unit}.d/proconsul-take-over.conf`
 /** Makes the unit run the saved Consul, although its executable is Proconsul. */

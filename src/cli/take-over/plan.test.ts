@@ -38,7 +38,6 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
       loadState: 'loaded',
       isEnabled: true,
       mainPid: 7,
-      boundUnits: [],
       directives: [],
       text: '',
     },
@@ -63,6 +62,7 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
       realPath: '/opt/consul',
       content: 'server',
       changedAt: 100,
+      isGuarded: false,
       bytes: 1e6,
       device: 1,
       user: OWNER,
@@ -180,6 +180,14 @@ suite('data is converted again only if Consul has run since', () => {
       assert.equal(decide(facts).kind, expected)
       assert.equal(awaitsTakeOver(facts), expected === 'take-over' || expected === 'clean-up')
     })
+  }
+})
+
+test('guarded data is not converted again, although a Consul that tries to start has changed it', () => {
+  for (const agents of [[], [CONSUL]]) {
+    const facts = factsWith((each) => [set(each, { agents }), set(each.oldDir ?? {}, { isGuarded: true })])
+    facts.record = { phase: 'done', plan: planOf(), convertedChangeAt: 50, otherServers: [], launch: INVOCATION }
+    assert.equal(decide(facts).kind, 'refuse')
   }
 })
 

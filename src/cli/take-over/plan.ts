@@ -29,6 +29,8 @@ export function ownAgent({
 export function awaitsTakeOver(facts: Facts): boolean {
   const { oldDir, record, settingsChangedAt } = facts
   if (oldDir?.content !== 'server' && oldDir?.content !== 'client') return false
+  // Consul's failed attempts to start there change its files.
+  if (oldDir.isGuarded && record?.phase !== 'preparing') return false
   const running = ownAgent(facts)
   if (running !== undefined) return running.product === 'consul'
   if (record?.phase === 'preparing') return true
@@ -62,12 +64,16 @@ function whyNothingAwaits(facts: Facts): string {
   const { service, oldDir, settingsChangedAt, record } = facts
   if (oldDir?.content === 'proconsul' && ownAgent(facts)?.product === 'consul')
     return `Proconsul has run on ${oldDir.path} before: rename proconsul.json there, and try again`
+  if (oldDir?.isGuarded && facts.executable?.kind === 'consul')
+    return `the Consul data has already been migrated, but ${service.unit} starts Consul from ${facts.launch?.executable}, which refuses its stale data. Make that path a link to ${facts.self.path}, or see "consul migrate go-back -h"`
   if (settingsChangedAt !== undefined && oldDir?.content !== 'nothing')
     return `the Consul data has already been migrated: the service uses the directory set in ${settingsFile(service.unit)}`
   if (oldDir?.content === 'proconsul' || ownAgent(facts)?.product === 'proconsul')
     return `${service.unit} already runs Proconsul`
   if (record !== undefined && oldDir?.content !== 'nothing')
     return `the Consul data has already been migrated to ${record.plan.newDir}, but ${settingsFile(service.unit)} is missing: write PROCONSUL_DATA_DIR=${record.plan.newDir} into it`
+  if (oldDir?.isGuarded)
+    return `${oldDir.path} is stale, since an earlier take-over has converted it: see ${oldDir.path}/raft/peers.json`
   if (oldDir !== undefined) return `${oldDir.path} has already been migrated, or is not a Consul data directory`
   return 'no Consul data was found. If it is elsewhere, give its directory as an argument'
 }
@@ -163,6 +169,7 @@ function planFor(subject: Subject): Plan {
   const running = ownAgent(subject)
   const owner = launch.owner ?? { uid: 0, gid: 0 }
   const isInstalled = executable?.proconsulVersion !== undefined
+  const isPackagedUnit = settingOf(directives, 'ExecStart').includes('$PROCONSUL_ARGS')
   const bindsLowPort = owner.uid !== 0 && config.lowestPort < subject.unprivilegedPortMin
   return {
     unit,
@@ -179,20 +186,20 @@ function planFor(subject: Subject): Plan {
     consulFileId: running?.fileId,
     wasEnabled: service.isEnabled,
     hasSystemd: systemdVersion > 0,
-    isPackagedUnit: settingOf(directives, 'ExecStart').includes('$PROCONSUL_ARGS'),
+    isPackagedUnit,
     dropIn: dropInText({
       unit,
       directives,
       systemdVersion,
       executable: launch.executable,
       newDir: newDir.path,
-      // A unit may run its `ExecStartPre` as root.
-      refusesConsul: config.isServer && executable?.isReplaceable === false,
+      // That unit would pass the new directory to Consul too. It may run its `ExecStartPre` as root.
+      refusesConsul: config.isServer && isPackagedUnit && executable?.isReplaceable === false,
       isMainProcess: running === undefined ? !launch.isWrapped : running.pid === service.mainPid,
       needsPortCapability: bindsLowPort || running?.hasFileCapability === true,
     }),
     sharingUnits: sharingUnitsOf(subject),
-    boundUnits: service.boundUnits,
+    boundUnits: [],
     warnings: warningsFor(subject).filter((warning) => typeof warning === 'string'),
   }
 }

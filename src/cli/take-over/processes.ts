@@ -17,6 +17,9 @@ export function runningAgents(): RunningAgent[] {
   return pids.flatMap((pid) => agentOf(Number(pid)) ?? [])
 }
 
+export const agentIn = (unit: string) => runningAgents().find((agent) => agent.unit === unit)
+export const productOf = (unit: string) => agentIn(unit)?.product
+
 /** A process keeps its files and ports until its last thread has ended, which may be after the first is a zombie. */
 export function isRunning(pid: number): boolean {
   const status = attempt(() => readFileSync(`/proc/${pid}/status`, 'utf8'))

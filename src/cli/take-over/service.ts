@@ -3,10 +3,11 @@ import { pause } from '../../api/transport/retry.ts'
 import { attempt } from '../../base/attempt.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { writeText } from '../as-user/text-file.ts'
 import type { Plan, RunningAgent } from './facts.ts'
-import { removeDropIn, writeText } from './files.ts'
+import { removeDropIn } from './files.ts'
 import { holdFile } from './paths.ts'
-import { agentOf, isRunning, runningAgents } from './processes.ts'
+import { agentIn, agentOf, isRunning } from './processes.ts'
 import type { Session } from './session.ts'
 import { isActive, propertiesOf, recentLog, systemctl } from './systemd.ts'
 import { holdText } from './unit-texts.ts'
@@ -16,8 +17,6 @@ const POLL_MS: Millis = 200
 const PROGRESS_MS: Millis = 5_000
 const EXIT_POLL_MS: Millis = 20
 const EXIT_MS_MAX: Millis = 30_000
-
-const agentIn = (unit: string) => runningAgents().find((agent) => agent.unit === unit)
 
 const stopAlone = (unit: string) => systemctl('stop', '--job-mode=ignore-requirements', unit)
 
@@ -47,13 +46,13 @@ export async function kill({ unit, hasSystemd }: Plan): Promise<void> {
 }
 
 /** Releases the hold, and starts the service unless it runs. It does not wait, since the unit may wait for a join. */
-export async function start({ unit, hasSystemd, boundUnits }: Plan): Promise<void> {
+export async function start({ unit, hasSystemd }: Plan): Promise<void> {
   await release({ unit, hasSystemd })
   if (!hasSystemd) return
   // After failed attempts, systemd would wait for its timer, or refuse because of the limit of starts.
   if ((await propertiesOf(unit, ['SubState'])).SubState === 'auto-restart') await stopAlone(unit)
   await systemctl('reset-failed', unit).catch(() => '')
-  for (const each of [unit, ...boundUnits]) await systemctl('start', '--no-block', each)
+  await systemctl('start', '--no-block', unit)
 }
 
 export async function release({ unit, hasSystemd }: Pick<Plan, 'unit' | 'hasSystemd'>): Promise<void> {

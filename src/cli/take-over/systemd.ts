@@ -9,7 +9,7 @@ import { systemErrorMessage } from '../../base/errno.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { User } from '../../host/process/accounts.ts'
 import type { Service } from './facts.ts'
-import { dropInFile, holdFile, pinFile } from './paths.ts'
+import { dropInFile, holdFile, pinFile, templateOf } from './paths.ts'
 import { type Environment, environmentOf, serviceDirectives, withUnitName } from './unit-file.ts'
 
 const PROGRAM_TIMEOUT_MS: Millis = 120_000
@@ -64,7 +64,7 @@ export async function recentLog(unit: string, sinceMs: number): Promise<string> 
 export async function readService(name: string): Promise<Service> {
   const { paths, ...state } = isSystemdRunning() ? await loadedUnit(name) : unitOnDisk(name)
   const { unit } = state
-  const ours = [dropInFile(unit), pinFile(unit), holdFile(unit)]
+  const ours = [dropInFile(unit), pinFile(unit), pinFile(templateOf(unit)), holdFile(unit)]
   const files = paths
     .filter((path) => !ours.includes(path))
     .map((path) => ({ path, text: attempt(() => readFileSync(path, 'utf8')) ?? '' }))
@@ -79,7 +79,7 @@ export async function readService(name: string): Promise<Service> {
 type UnitState = Omit<Service, 'directives' | 'text'> & { paths: string[] }
 
 async function loadedUnit(name: string): Promise<UnitState> {
-  const names = ['Id', 'LoadState', 'UnitFileState', 'MainPID', 'BoundBy', 'FragmentPath', 'DropInPaths']
+  const names = ['Id', 'LoadState', 'UnitFileState', 'MainPID', 'FragmentPath', 'DropInPaths']
   const [found, { Version = '' }] = await Promise.all([propertiesOf(name, names), propertiesOf(undefined, ['Version'])])
   const list = (key: string) => (found[key] ?? '').split(' ').filter((word) => word !== '')
   return {
@@ -89,26 +89,12 @@ async function loadedUnit(name: string): Promise<UnitState> {
     // Only such a unit can be enabled.
     isEnabled: found.UnitFileState !== 'disabled',
     mainPid: Number(found.MainPID ?? 0),
-    boundUnits: await withDependents(list('BoundBy')),
     paths: [...list('FragmentPath'), ...list('DropInPaths')],
   }
 }
 
-/** Of these units and all that stop with them, those that run. */
-async function withDependents(units: readonly string[]): Promise<string[]> {
-  const candidates = new Set(units)
-  const running: string[] = []
-  for (const unit of candidates) {
-    if (!(await isActive(unit))) continue
-    running.push(unit)
-    const dependents = Object.values(await propertiesOf(unit, ['BoundBy', 'RequiredBy', 'ConsistsOf']))
-    for (const name of dependents.join(' ').match(/\S+/g) ?? []) candidates.add(name)
-  }
-  return running
-}
-
 function unitOnDisk(unit: string): UnitState {
-  const names = [...new Set([unit, unit.replace(/^([^@]*)@.*\./, '$1@.')])]
+  const names = [...new Set([unit, templateOf(unit)])]
   const candidates = names.flatMap((name) => UNIT_FOLDERS.map((folder) => join(folder, name)))
   const file = candidates.find((path) => existsSync(path))
   const dropIns = new Map<string, string>()
@@ -123,7 +109,6 @@ function unitOnDisk(unit: string): UnitState {
     loadState,
     isEnabled: existsSync(`/etc/systemd/system/multi-user.target.wants/${unit}`),
     mainPid: 0,
-    boundUnits: [],
     paths: file === undefined ? [] : [file, ...sorted],
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Carries out a plan (plan.ts). Up to the record of the phase `switched`, a failure brings Consul back. From then on
- * that holds only for a client agent: a server may have voted, and Consul's data would not know of that.
+ * Carries out a plan (plan.ts). A failure brings Consul back, unless a server has opened its Raft log: it may then have
+ * voted, and Consul's data would not know of that.
  */
 import { realpathSync } from 'node:fs'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
@@ -13,13 +13,15 @@ import { convertData, giveNewDir, inspectOldData, moveNewDirAside } from './dire
 import { saveConsul, stageProconsul, unstageProconsul } from './executable.ts'
 import type { Facts, Launch, Plan, Request, TakeOverRecord } from './facts.ts'
 import * as files from './files.ts'
+import { guardEarlierTakeOvers } from './guard.ts'
 import { type Health, healthOnceStarted, openHealth } from './health.ts'
 import { inspect } from './inspect.ts'
 import { loadAgentConfig } from './launch.ts'
+import { noteRunningUnits, restoreUnits, startRelatedUnits } from './other-units.ts'
 import { stagedExecutable } from './paths.ts'
 import { decide } from './plan.ts'
 import { saveUnit, writeRecord } from './record.ts'
-import { rollBack } from './roll-back.ts'
+import { preventVote, rollBack } from './roll-back.ts'
 import { awaitHealthy, hold, kill, start } from './service.ts'
 import type { Session } from './session.ts'
 import { isSystemdRunning, systemctl } from './systemd.ts'
@@ -34,6 +36,7 @@ export async function takeOver(session: Session, unit: string, request: Request,
   const { io } = session
   // The unit's files must be what the next start uses.
   if (!isDryRun && isSystemdRunning()) await systemctl('daemon-reload')
+  if (!isDryRun) await guardEarlierTakeOvers(io)
   const facts = await inspect(unit, request, session.host)
   const decision = decide(facts)
   if (decision.kind === 'refuse') return fail(io, refusal(decision.reasons))
@@ -49,8 +52,9 @@ export async function takeOver(session: Session, unit: string, request: Request,
       : 'An earlier take-over was interrupted before Proconsul started. This one undoes it, and begins again.',
   )
   if (isDryRun) return 0
-  if (decision.kind === 'resume') return finish(session, record)
-  await rollBack(session, record)
+  const current = { ...record, units: await noteRunningUnits(record) }
+  if (decision.kind === 'resume') return finish(session, current)
+  await rollBack(session, current)
   return takeOver(session, unit, request, false)
 }
 
@@ -78,7 +82,8 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
     const { args, env, workingDirectory } = facts.launch
     const launch = { args, workingDirectory, env: { CONSUL_INTRO_TOKEN: env.CONSUL_INTRO_TOKEN ?? '' } }
     await prepare(session, plan)
-    record = { phase: 'preparing', plan, otherServers: [], launch, convertedChangeAt: 0 }
+    const begun: TakeOverRecord = { phase: 'preparing', plan, otherServers: [], launch, convertedChangeAt: 0 }
+    record = { ...begun, units: await noteRunningUnits(begun) }
     await writeRecord(record)
     await saveUnit(plan.unit, facts.service.text)
     await stageProconsul(plan)
@@ -89,6 +94,7 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
     await kill(plan)
     if (plan.consulPid !== undefined) io.out('Stopped Consul.')
     const otherServers = (await convert(session, plan)).filter((address) => address !== health.servers?.self)
+    if (plan.isServer) await asUser(plan.owner, 'markUnstarted', plan.newDir)
     record = { ...record, otherServers, convertedChangeAt: (await inspectOldData(plan)).changedAt }
     await writeRecord({ ...record, phase: 'switched' })
   } catch (error) {
@@ -161,7 +167,7 @@ async function prepare({ io }: Session, plan: Plan): Promise<void> {
   await saveConsul(plan)
   if (plan.install === undefined) files.pinConsul(plan)
   // Proconsul then refuses to start on a server's old directory, instead of starting empty on the new one.
-  files.unsetDataDir(plan.unit)
+  await files.unsetDataDir(plan)
   if (plan.movesNewDirAside)
     io.out(`Moved the previous Proconsul data from ${plan.newDir} to ${await moveNewDirAside(plan)}`)
 }
@@ -178,16 +184,22 @@ async function convert({ io, signal }: Session, plan: Plan): Promise<string[]> {
 /** Can be run again. */
 async function finish(session: Session, record: TakeOverRecord): Promise<number> {
   const { io, signal } = session
-  const { plan } = record
+  const { plan, units = { all: [], related: [] } } = record
   try {
     await files.switchToProconsul(plan)
     await start(plan)
+    await startRelatedUnits(plan, units)
     if (!plan.wasEnabled) await enable(session, plan)
     if (plan.hasSystemd) await awaitProconsul(session, record)
-    await writeRecord({ ...record, phase: 'done' })
+    await restoreUnits(io, plan, units)
+    await writeRecord({ ...record, phase: 'done', units: undefined })
   } catch (error) {
     const reason = messageOf(error)
     const again = 'Correct the cause, and run this command again, which does not convert the data a second time.'
+    // If the marker cannot be read, the server may have voted.
+    const hasNotVoted = plan.isServer && (await preventVote(plan).catch(() => false))
+    if (hasNotVoted)
+      return abandon(session, record, signal.aborted ? 'it was interrupted' : `Proconsul has not started: ${reason}`)
     if (signal.aborted) return fail(io, 'Interrupted while Proconsul was starting. Run this command again to finish.')
     if (!plan.isServer) return abandon(session, record, `Proconsul is not healthy: ${reason}`)
     return fail(

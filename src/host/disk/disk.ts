@@ -30,6 +30,7 @@ import type { Disk, DiskEncryption, LogDisk } from '../host.ts'
 import { diskUsage } from '../process/usage.ts'
 import { DiskError, diskError, hasCode } from './error.ts'
 import { makeFoldersDurably, openFiles } from './files.ts'
+import { recordFirstStart } from './first-start.ts'
 import { LAYOUT, LAYOUT_FILE, LAYOUT_FILES_ONLY, type Layout, readLayout, writeLayout } from './layout.ts'
 import { lockDirectory } from './lock.ts'
 import { memoryDisk } from './memory.ts'
@@ -104,6 +105,7 @@ export async function openDisk(
         await writeArchiveFile(join(path, name), archive, encryption.masterKey())
       },
       async openLog() {
+        await recordFirstStart(path)
         await makeDataFolder(raft)
         await upgradeLayout()
         // Imported lazily, because client agents have no Raft log.

@@ -202,10 +202,13 @@ export function debian(packages: string): void {
       assert.match(sh('proconsul-take-over --find || proconsul-take-over /opt/consul || true'), /already been migrated/)
       assert.match(sh('proconsul-take-over 2>&1 || true'), /already been migrated: the service uses/)
 
+      assert.match(sh('cat /opt/consul/raft/peers.json'), /Consul would vote with stale data/)
+
       // Consul's configuration and user are still in use by our package.
       sh('dpkg --purge consul; getent passwd consul; dpkg --remove proconsul; dpkg --install /mnt/consul.deb')
       assert.equal(sh('ls /etc/consul.d'), 'consul.hcl\nserver.hcl')
       assert.equal(sh('consul; dpkg-divert --list "/etc/consul.d/*"'), 'the other')
+      sh('rm /opt/consul/raft/peers.json')
       assert.equal(sums(), old)
 
       // The migrated data is out of date once Consul has run again.

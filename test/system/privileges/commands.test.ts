@@ -77,6 +77,35 @@ privilegeTest("cluster init follows the agent's links only to what that user has
   sh(`rm /etc/consul.d/cluster/credential; echo "acl_master_token = \\"$(cat /srv/roots/secret)\\"" >/srv/other.hcl
     chmod 600 /srv/other.hcl; ${AS_AGENT} ln -s /srv/other.hcl /etc/consul.d/other.hcl`)
   assert.match(fails(INIT), /a link of user/)
-  sh(`echo 'log_level = "warn"' >/srv/other.hcl; chmod 644 /srv/other.hcl; ${INIT}; ${CONSUL} cluster code`)
+  sh(`rm /etc/consul.d/other.hcl; install -m 600 /srv/roots/secret /etc/consul.d/of-root
+    ${AS_AGENT} mv /etc/consul.d/of-root /etc/consul.d/cluster/credential`)
+  assert.match(fails(INIT), /cannot read/)
+  sh(`rm /etc/consul.d/cluster/credential; ${AS_AGENT} ln -s /srv/other.hcl /etc/consul.d
+    echo 'log_level = "warn"' >/srv/other.hcl; chmod 644 /srv/other.hcl; ${INIT}; ${CONSUL} cluster code`)
   assert.equal(sh(ownersIn('/etc/consul.d')), 'consul')
+})
+
+privilegeTest(
+  "the guard against stale data is written as the agent's user, and stops a second conversion",
+  ({ sh, fails }) => {
+    sh(`${SERVICE}; ${AS_AGENT} ln -s /srv/roots/secret /opt/consul/raft/peers.json.tmp`)
+    assert.match(fails(TAKE_OVER), /permission denied.*Consul is stopped, as before/s)
+    sh(`rm -f /opt/consul/raft/peers.json.tmp; ${TAKE_OVER}`)
+    assert.match(fails(`${MIGRATE} /opt/consul /srv/new`), /"\/opt\/consul" is stale/)
+  },
+)
+
+privilegeTest("a take-over edits settings that are linked into the agent's directory as that user", ({ sh, fails }) => {
+  sh(
+    `${SERVICE}; touch -d tomorrow /opt/consul/raft/raft.db
+    ln -s /etc/consul.d/settings /etc/default/proconsul; ${AS_AGENT} ln -s /srv/roots/secret /etc/consul.d/settings`,
+  )
+  assert.match(fails(TAKE_OVER), /Nothing was changed.*permission denied/)
+  sh(`rm /etc/consul.d/settings; echo MINE=1 >/etc/consul.d/settings; ${TAKE_OVER}`)
+  assert.match(sh('cat /etc/consul.d/settings'), /^MINE=1\n.*PROCONSUL_DATA_DIR/s)
+})
+
+privilegeTest("a take-over is not root in the agent's directory because the data there is root's", ({ sh, fails }) => {
+  sh(`${SERVICE}; chown -R root: /opt/consul/*; ln -s /srv/roots/secret /opt/consul/raft/peers.json.tmp`)
+  assert.match(fails(TAKE_OVER), /permission denied/)
 })

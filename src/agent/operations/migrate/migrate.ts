@@ -12,6 +12,7 @@ import {
   type ConsulSnapshot,
   openConsulData,
 } from '../../../host/consul-data/consul-data.ts'
+import { GUARD_FILE, isGuarded } from '../../../host/consul-data/stale-guard.ts'
 import { DiskError } from '../../../host/disk/error.ts'
 import { LOST_AND_FOUND, makeData, type NewData } from '../../../host/disk/new-data.ts'
 import { encodeMeta } from '../../../wire/archive/snapshot-meta.ts'
@@ -86,6 +87,10 @@ export async function migrateDataDir(options: MigrateOptions): Promise<Migration
   const { from, to, isPrivate, log, progress, signal } = options
   if (!isPrivate) checkTarget(options)
   const old = await openConsulData(from, isPrivate)
+  if (isGuarded(from)) {
+    const advice = `To convert it anyway, delete "${from}/${GUARD_FILE}"`
+    throw new DiskError('foreign', `"${from}" is stale, since Proconsul has taken this server over. ${advice}`)
+  }
   const source = await old.openLog()
   try {
     const target = await makeData(to, log, isPrivate)

@@ -165,7 +165,7 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     // As a configuration management would.
     await sh(`mv ${ZIP.executable} /srv/proconsul; cp -a ${ZIP.executable}.before-proconsul ${ZIP.executable}`)
     await machine.reboot({ crash: true })
-    assert.match(await sh('journalctl --sync; journalctl --unit=consul'), /Consul would vote with stale data/)
+    await sh('until journalctl --unit=consul | grep -q "failed to parse peers.json"; do sleep 0.1; done')
     assert.match((await run(FROM_ZIP)).output, /already been migrated/)
     await succeeds('/srv/proconsul migrate go-back -data=old && systemctl start consul')
     assert.equal(await scene.product(), 'consul')

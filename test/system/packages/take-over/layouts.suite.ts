@@ -43,9 +43,7 @@ async function failEachStep(scene: Scene, layout: Layout, role: Role, rotation: 
     const inject = `--trace=/^${call} --inject=/^${call}:${mode.split(' ')[0]}:when=1 ${tracePaths(path)}`
     const { status, output } = await run(`strace -f -o /dev/null ${inject} proconsul-take-over`)
     assert.notEqual(status, 0, `${name}, ${mode}: ${output}`)
-    const mayHaveVoted = role === 'server' && at >= 4
-    if (mode === 'error=EIO' && mayHaveVoted) assert.match(output, /Consul was not started again.*go-back/s)
-    if (mode === 'error=EIO' && !mayHaveVoted) {
+    if (mode === 'error=EIO') {
       assert.match(output, /Consul runs as before|Nothing was changed/)
       await serves('consul')
     }
@@ -56,14 +54,14 @@ async function failEachStep(scene: Scene, layout: Layout, role: Role, rotation: 
   }
 }
 
-/** Proconsul exits as soon as the service has started it. */
-async function failTheStart({ machine, sh, run, serves }: Scene, role: Role): Promise<void> {
+/** The service fails before it has started Proconsul. */
+async function failTheStart({ machine, sh, run, serves }: Scene): Promise<void> {
   const fails = `[Service]\nExecStartPre=/bin/sh -c 'test -z "$$PROCONSUL_DATA_DIR" || { echo broken; exit 1; }'\n`
   await machine.write(`${DROP_INS}/broken.conf`, fails)
   const { status, output } = await run('proconsul-take-over')
   assert.equal(status, 1, output)
-  assert.match(output, role === 'server' ? /Consul was not started again.*go-back -data=empty/s : /runs as before/)
-  if (role !== 'server') await serves('consul')
+  assert.match(output, /runs as before/)
+  await serves('consul')
   await sh(`rm ${DROP_INS}/broken.conf`)
 }
 
@@ -84,7 +82,7 @@ export function layouts(role: Role): void {
         assert.equal(await pid(), before.pid)
 
         await failEachStep(scene, layout, role, rotation)
-        await failTheStart(scene, role)
+        await failTheStart(scene)
         await succeeds('proconsul-take-over')
         await serves('proconsul')
         assert.match((await run('proconsul-take-over')).output, /already been migrated.*status 1/s)
