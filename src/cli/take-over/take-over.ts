@@ -139,12 +139,11 @@ async function checkConsul(session: Session, plan: Plan, health: Health, isDryRu
 async function checkProconsul(session: Session, facts: Subject, plan: Plan, config: RuntimeConfig): Promise<void> {
   if (!plan.hasSystemd) return
   const { newDir, owner, install, executable } = plan
-  const isCopied = install?.how === 'copy'
-  const program = isCopied ? stagedExecutable(executable) : (install?.from ?? executable)
+  const program = install === undefined ? executable : stagedExecutable(executable)
   const directory = await giveNewDir(plan)
   let scratch: string | undefined
   try {
-    if (isCopied) await stageProconsul(plan)
+    await stageProconsul(plan)
     scratch = await asUser(owner, 'makeScratchDir', newDir)
     const failure = await trialFailure({ ...facts, plan, config, program, dataDir: scratch })
     if (failure === undefined) return

@@ -80,6 +80,14 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     await serves('consul')
   })
 
+  test('is refused by its trial if the link to the launcher would not work with the PATH of the unit', async (t) => {
+    const { machine, sh, run, succeeds } = await openServer(t, ZIP)
+    await machine.write(OVERRIDE, '[Service]\nEnvironment=PATH=/nowhere\n')
+    await succeeds(`systemctl daemon-reload; ${INSTALL}`)
+    assert.match((await run('proconsul-take-over -dry-run')).output, /would not start in consul.service/)
+    await sh(`test ! -L ${ZIP.executable}.proconsul-new`)
+  })
+
   test('leaves a server with Proconsul once that has opened its log', async (t) => {
     const { machine, sh, run, succeeds, product } = await openServer(t, ZIP)
     const failsOnceUp = `if [ -n "$$PROCONSUL_DATA_DIR" ]; then ${HAS_LEADER}; exit 1; fi`.replaceAll("'", '')
