@@ -1,4 +1,7 @@
 /** What a take-over knows of a machine (inspect.ts), and what it plans to do there (plan.ts). */
+import type { User } from '../../host/process/accounts.ts'
+import type { OldData } from '../as-user/data.ts'
+import type { ProgramKind } from '../as-user/program.ts'
 import type { Directive, Environment } from './unit-file.ts'
 
 export interface Request {
@@ -35,8 +38,6 @@ export interface Service {
   loadState: string
   isEnabled: boolean
   mainPid: number
-  /** The running units that stop whenever this one does (`BindsTo`). */
-  boundUnits: string[]
   /** The section [Service], without the drop-ins of a take-over. */
   directives: Directive[]
   /** The unit file and its drop-ins, as `systemctl cat` prints them. */
@@ -52,7 +53,7 @@ export interface RunningAgent {
   args: string[]
   env: Environment
   workingDirectory: string
-  owner: Owner
+  owner: User
   /** The path of its executable, at which another file may be by now. */
   path: string
   /** The device and inode of its executable. */
@@ -65,11 +66,6 @@ export interface RunningAgent {
   hasFileCapability: boolean
 }
 
-export interface Owner {
-  uid: number
-  gid: number
-}
-
 /** All that an agent's configuration depends on. */
 export type Invocation = Pick<RunningAgent, 'args' | 'env' | 'workingDirectory'>
 
@@ -78,7 +74,7 @@ export interface Launch extends Invocation {
   /** Without links resolved. */
   executable: string
   /** Undefined if the unit's user does not exist. */
-  owner: Owner | undefined
+  owner: User | undefined
   /** The unit runs a script, which runs the agent. */
   isWrapped: boolean
 }
@@ -95,6 +91,11 @@ export interface AgentSettings {
 }
 
 export interface Executable {
+  kind: ProgramKind
+  /** The agent's user can put another file at its path. */
+  isReplaceable: boolean
+  /** The running agent's executable is Consul, and no user could change it who cannot also change this file. */
+  mayCopyRunning: boolean
   /** Undefined if there is no such file. */
   fileId: string | undefined
   /** Undefined unless it is Proconsul. */
@@ -105,19 +106,16 @@ export interface Executable {
   package: string | undefined
 }
 
-export interface OldDirectory {
-  path: string
-  realPath: string
-  content: 'server' | 'client' | 'proconsul' | 'nothing'
-  /** The newest change of the files that a running Consul writes. */
-  changedAt: number
-  bytes: number
-  device: number
+export interface OldDirectory extends OldData {
+  /** The user with whose rights it is read. */
+  user: User
 }
 
 export interface NewDirectory {
   path: string
   content: 'proconsul' | 'other' | 'nothing'
+  /** Set if a user's link leads to a directory that is not that user's. */
+  linkProblem?: string
   freeBytes: number
   device: number
 }
@@ -130,28 +128,40 @@ export interface Plan {
   newDir: string
   /** The new directory has the data of an earlier take-over. */
   movesNewDirAside: boolean
-  owner: Owner
+  owner: User
+  /** The user of the old directory. By default, `owner`. */
+  oldUser?: User
   executable: string
   /** Undefined if the executable is Proconsul already. */
   install: { how: 'link' | 'copy'; from: string } | undefined
   /** Where Consul's executable is saved from. */
   save: 'file' | 'process' | 'saved' | 'nowhere'
   consulPid: number | undefined
+  /** Identifies the executable of that process. */
+  consulFileId?: string | undefined
   wasEnabled: boolean
   hasSystemd: boolean
   isPackagedUnit: boolean
   dropIn: string
   /** Other units that run Consul from the same executable, and must go on doing so. */
   sharingUnits: string[]
+  /** Always empty. Release 0.6.0 needs the field to read the record. */
   boundUnits: string[]
   warnings: string[]
 }
 
 /**
- * `preparing`: only Consul has run, and everything can be undone. `switched`: Proconsul may have started, and a server
- * may have voted. `done`: Proconsul has been healthy.
+ * `preparing`: only Consul has run, and everything can be undone. `switched`: Proconsul may have started. Whether a
+ * server may have voted is in its data directory (host/disk/first-start.ts). `done`: Proconsul has been healthy.
  */
 export type Phase = 'preparing' | 'switched' | 'done'
+
+/** The units that ran before the agent was stopped. */
+export interface RunningUnits {
+  all: string[]
+  /** Those that depend on the agent's unit, or are ordered after it. */
+  related: string[]
+}
 
 export interface TakeOverRecord {
   phase: Phase
@@ -160,6 +170,8 @@ export interface TakeOverRecord {
   convertedChangeAt: number
   /** The RPC addresses of the other servers in that data. */
   otherServers: string[]
+  /** Set while a take-over or a way back is unfinished. */
+  units?: RunningUnits | undefined
   /** The arguments may contain secrets, so only root can read the record. */
   launch: Invocation
 }

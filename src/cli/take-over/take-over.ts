@@ -1,25 +1,27 @@
 /**
- * Carries out a plan (plan.ts). Up to the record of the phase `switched`, a failure brings Consul back. From then on
- * that holds only for a client agent: a server may have voted, and Consul's data would not know of that.
+ * Carries out a plan (plan.ts). A failure brings Consul back, unless a server has opened its Raft log: it may then have
+ * voted, and Consul's data would not know of that.
  */
-import { mkdtempSync, realpathSync, rmSync, statSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { realpathSync } from 'node:fs'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
-import { migrateDataDir } from '../../agent/operations/migrate/migrate.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { asUser } from '../as-user/run.ts'
 import { fail } from '../command.ts'
-import { progressLines } from '../migrate/data.ts'
 import { describePlan, wayBack } from './describe.ts'
+import { convertData, giveNewDir, inspectOldData, moveNewDirAside } from './directories.ts'
+import { saveConsul, stageProconsul, unstageProconsul } from './executable.ts'
 import type { Facts, Launch, Plan, Request, TakeOverRecord } from './facts.ts'
 import * as files from './files.ts'
+import { guardEarlierTakeOvers } from './guard.ts'
 import { type Health, healthOnceStarted, openHealth } from './health.ts'
-import { inspect, inspectOldDir } from './inspect.ts'
+import { inspect } from './inspect.ts'
 import { loadAgentConfig } from './launch.ts'
+import { noteRunningUnits, restoreUnits, startRelatedUnits } from './other-units.ts'
 import { stagedExecutable } from './paths.ts'
 import { decide } from './plan.ts'
 import { saveUnit, writeRecord } from './record.ts'
-import { rollBack } from './roll-back.ts'
+import { preventVote, rollBack } from './roll-back.ts'
 import { awaitHealthy, hold, kill, start } from './service.ts'
 import type { Session } from './session.ts'
 import { isSystemdRunning, systemctl } from './systemd.ts'
@@ -34,6 +36,7 @@ export async function takeOver(session: Session, unit: string, request: Request,
   const { io } = session
   // The unit's files must be what the next start uses.
   if (!isDryRun && isSystemdRunning()) await systemctl('daemon-reload')
+  if (!isDryRun) await guardEarlierTakeOvers(io)
   const facts = await inspect(unit, request, session.host)
   const decision = decide(facts)
   if (decision.kind === 'refuse') return fail(io, refusal(decision.reasons))
@@ -49,8 +52,9 @@ export async function takeOver(session: Session, unit: string, request: Request,
       : 'An earlier take-over was interrupted before Proconsul started. This one undoes it, and begins again.',
   )
   if (isDryRun) return 0
-  if (decision.kind === 'resume') return finish(session, record)
-  await rollBack(session, record)
+  const current = { ...record, units: await noteRunningUnits(record) }
+  if (decision.kind === 'resume') return finish(session, current)
+  await rollBack(session, current)
   return takeOver(session, unit, request, false)
 }
 
@@ -65,7 +69,7 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
   const { io, signal } = session
   io.out(describePlan(plan))
   for (const warning of plan.warnings) io.err(`Warning: ${warning}`)
-  const config = loadAgentConfig(facts.launch, session.host)
+  const config = await loadAgentConfig(facts.launch, plan.owner, session.host)
   const health = await openHealth(session, config)
   let record: TakeOverRecord | undefined
   try {
@@ -78,18 +82,20 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
     const { args, env, workingDirectory } = facts.launch
     const launch = { args, workingDirectory, env: { CONSUL_INTRO_TOKEN: env.CONSUL_INTRO_TOKEN ?? '' } }
     await prepare(session, plan)
-    record = { phase: 'preparing', plan, otherServers: [], launch, convertedChangeAt: 0 }
+    const begun: TakeOverRecord = { phase: 'preparing', plan, otherServers: [], launch, convertedChangeAt: 0 }
+    record = { ...begun, units: await noteRunningUnits(begun) }
     await writeRecord(record)
     await saveUnit(plan.unit, facts.service.text)
-    files.stageProconsul(plan)
-    files.makeDataDir(plan.newDir, plan.owner)
+    await stageProconsul(plan)
+    ;(await giveNewDir(plan)).close()
     await hold(plan)
     if (health.servers !== undefined && plan.consulPid !== undefined) await awaitTurn(session, health.servers, servers)
     signal.throwIfAborted()
     await kill(plan)
     if (plan.consulPid !== undefined) io.out('Stopped Consul.')
     const otherServers = (await convert(session, plan)).filter((address) => address !== health.servers?.self)
-    record = { ...record, otherServers, convertedChangeAt: inspectOldDir(plan.oldDir).changedAt }
+    if (plan.isServer) await asUser(plan.owner, 'markUnstarted', plan.newDir)
+    record = { ...record, otherServers, convertedChangeAt: (await inspectOldData(plan)).changedAt }
     await writeRecord({ ...record, phase: 'switched' })
   } catch (error) {
     const reason = signal.aborted ? 'it was interrupted' : messageOf(error)
@@ -132,62 +138,67 @@ async function checkConsul(session: Session, plan: Plan, health: Health, isDryRu
 /** Leaves nothing behind. */
 async function checkProconsul(session: Session, facts: Subject, plan: Plan, config: RuntimeConfig): Promise<void> {
   if (!plan.hasSystemd) return
-  const { newDir } = plan
-  const before = statSync(newDir, { throwIfNoEntry: false })
-  let dataDir: string | undefined
+  const { newDir, owner, install, executable } = plan
+  const program = install === undefined ? executable : stagedExecutable(executable)
+  const directory = await giveNewDir(plan)
+  let scratch: string | undefined
   try {
-    const program = files.stageProconsul(plan)
-    files.makeDataDir(newDir, plan.owner)
-    dataDir = plan.movesNewDirAside ? mkdtempSync(`${newDir}/trial-`) : newDir
-    files.makeDataDir(dataDir, plan.owner)
-    const failure = await trialFailure({ ...facts, plan, config, program, dataDir })
+    await stageProconsul(plan)
+    scratch = await asUser(owner, 'makeScratchDir', newDir)
+    const failure = await trialFailure({ ...facts, plan, config, program, dataDir: scratch })
     if (failure === undefined) return
     const reason = `Proconsul would not start in ${plan.unit}: ${failure}`
     if (!session.force) throw new Error(`${reason}\nTo go on anyway, pass -force`)
     session.io.err(`Warning: ${reason}`)
   } finally {
-    rmSync(stagedExecutable(plan.executable), { force: true })
-    if (dataDir !== undefined && (dataDir !== newDir || before === undefined)) files.discardDataDir(dataDir)
-    if (before !== undefined) files.restoreAccess(newDir, before)
+    try {
+      await unstageProconsul(plan)
+      if (scratch !== undefined) await asUser(owner, 'removeScratchDir', scratch)
+    } finally {
+      directory.undo()
+      directory.close()
+    }
   }
 }
 
 /** These changes need no undoing, since the service runs Consul as before. */
 async function prepare({ io }: Session, plan: Plan): Promise<void> {
-  await files.saveConsul(plan)
+  await saveConsul(plan)
   if (plan.install === undefined) files.pinConsul(plan)
   // Proconsul then refuses to start on a server's old directory, instead of starting empty on the new one.
-  files.unsetDataDir(plan.unit)
-  if (!plan.movesNewDirAside) return
-  const previous = realpathSync(plan.newDir)
-  io.out(`Moved the previous Proconsul data from ${plan.newDir} to ${files.moveAside(previous)}`)
-  files.makeDataDir(previous, plan.owner)
+  await files.unsetDataDir(plan)
+  if (plan.movesNewDirAside)
+    io.out(`Moved the previous Proconsul data from ${plan.newDir} to ${await moveNewDirAside(plan)}`)
 }
 
 /** @returns the addresses of the servers in the data */
-async function convert({ io, host, signal }: Session, { oldDir: from, newDir: to }: Plan): Promise<string[]> {
-  const progress = progressLines(io.out, () => performance.now())
-  const nested = dirname(to) === from
-  const { registrations, servers } = await migrateDataDir({ from, to, nested, progress, signal, log: host.log })
+async function convert({ io, signal }: Session, plan: Plan): Promise<string[]> {
+  const { registrations, servers } = await convertData(plan, { signal, print: io.out })
   for (const { name, why } of registrations.unreadable)
     io.err(`Warning: left out ${name}, which cannot be read: ${why}`)
-  io.out(`Converted ${from} into ${to}.`)
+  io.out(`Converted ${plan.oldDir} into ${plan.newDir}.`)
   return servers
 }
 
 /** Can be run again. */
 async function finish(session: Session, record: TakeOverRecord): Promise<number> {
   const { io, signal } = session
-  const { plan } = record
+  const { plan, units = { all: [], related: [] } } = record
   try {
-    files.switchToProconsul(plan)
+    await files.switchToProconsul(plan)
     await start(plan)
+    await startRelatedUnits(plan, units)
     if (!plan.wasEnabled) await enable(session, plan)
     if (plan.hasSystemd) await awaitProconsul(session, record)
-    await writeRecord({ ...record, phase: 'done' })
+    await restoreUnits(io, plan, units)
+    await writeRecord({ ...record, phase: 'done', units: undefined })
   } catch (error) {
     const reason = messageOf(error)
     const again = 'Correct the cause, and run this command again, which does not convert the data a second time.'
+    // If the marker cannot be read, the server may have voted.
+    const hasNotVoted = plan.isServer && (await preventVote(plan).catch(() => false))
+    if (hasNotVoted)
+      return abandon(session, record, signal.aborted ? 'it was interrupted' : `Proconsul has not started: ${reason}`)
     if (signal.aborted) return fail(io, 'Interrupted while Proconsul was starting. Run this command again to finish.')
     if (!plan.isServer) return abandon(session, record, `Proconsul is not healthy: ${reason}`)
     return fail(
@@ -204,7 +215,7 @@ async function enable({ io }: Session, { unit }: Plan): Promise<void> {
 }
 
 async function awaitProconsul(session: Session, { plan, launch, otherServers }: TakeOverRecord): Promise<void> {
-  const opened = healthOnceStarted(session, launch)
+  const opened = healthOnceStarted(session, launch, plan.owner)
   let lacksQuorum = false
   async function problem(): Promise<string | undefined> {
     // With -force, a client agent may have no API that this command can reach, or no servers.

@@ -5,11 +5,10 @@ import { runningAgents } from '../../../../src/cli/take-over/processes.ts'
 import { findProcessWithOpenFile } from '../../../../src/host/consul-data/in-use.ts'
 import { HASHICORP_PACKAGE, PACKAGE_FILE, ZIP_IN_USR_LOCAL as ZIP } from '../layouts/index.ts'
 import { systemdUnavailable } from '../systemd-machine.ts'
-import { INSTALL, LOCAL, openScene, PACKAGE, PEER, type Scene, until } from './scene.ts'
+import { INSTALL, LOCAL, OVERRIDE, openScene, PACKAGE, PEER, type Scene, until } from './scene.ts'
 
 const UNPACK = `dpkg --extract ${PACKAGE} /root/new`
 const FROM_ZIP = '/root/new/usr/bin/consul migrate take-over'
-const OVERRIDE = '/etc/systemd/system/consul.service.d/override.conf'
 
 async function isRefused({ run, pid, files }: Scene, command: string, reason: RegExp): Promise<void> {
   const before = [await pid(), await files()]
@@ -166,7 +165,7 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     // As a configuration management would.
     await sh(`mv ${ZIP.executable} /srv/proconsul; cp -a ${ZIP.executable}.before-proconsul ${ZIP.executable}`)
     await machine.reboot({ crash: true })
-    assert.match(await sh('journalctl --sync; journalctl --unit=consul'), /Consul would vote with stale data/)
+    await sh('until journalctl --unit=consul | grep -q "failed to parse peers.json"; do sleep 0.1; done')
     assert.match((await run(FROM_ZIP)).output, /already been migrated/)
     await succeeds('/srv/proconsul migrate go-back -data=old && systemctl start consul')
     assert.equal(await scene.product(), 'consul')

@@ -3,6 +3,7 @@
  * the way back. strace makes the system call that completes a step fail, or kills the command there.
  */
 import assert from 'node:assert/strict'
+import { basename } from 'node:path'
 import { suite, test } from 'node:test'
 import { LAYOUTS, type Layout } from '../layouts/index.ts'
 import { systemdUnavailable } from '../systemd-machine.ts'
@@ -10,6 +11,7 @@ import { INSTALL, LOCAL, openScene, PEER, put, type Role, type Scene, until } fr
 
 const DROP_INS = '/etc/systemd/system/consul.service.d'
 const HOLD = '/run/systemd/system/consul.service.d/take-over.conf'
+const DESCRIPTORS_MAX = 64
 const MODES = ['error=EIO', 'signal=KILL', 'signal=KILL and a crash'] as const
 
 /** The steps in their order, each with its system call and the path in it. */
@@ -27,16 +29,21 @@ function stepsOf({ executable }: Layout): [name: string, call: string, path: str
   ]
 }
 
+/** The command reaches the executable's directory through a descriptor. */
+function tracePaths(path: string): string {
+  const count = path.startsWith('/usr/') ? DESCRIPTORS_MAX : 0
+  const held = Array.from({ length: count }, (_, fd) => `/proc/self/fd/${fd}/${basename(path)}`)
+  return [path, ...held].map((each) => `--trace-path=${each}`).join(' ')
+}
+
 async function failEachStep(scene: Scene, layout: Layout, role: Role, rotation: number): Promise<void> {
   const { machine, run, serves } = scene
   for (const [at, [name, call, path]] of stepsOf(layout).entries()) {
     const mode = MODES[(at + rotation) % MODES.length]!
-    const inject = `--trace=/^${call} --inject=/^${call}:${mode.split(' ')[0]}:when=1 --trace-path=${path}`
+    const inject = `--trace=/^${call} --inject=/^${call}:${mode.split(' ')[0]}:when=1 ${tracePaths(path)}`
     const { status, output } = await run(`strace -f -o /dev/null ${inject} proconsul-take-over`)
     assert.notEqual(status, 0, `${name}, ${mode}: ${output}`)
-    const mayHaveVoted = role === 'server' && at >= 4
-    if (mode === 'error=EIO' && mayHaveVoted) assert.match(output, /Consul was not started again.*go-back/s)
-    if (mode === 'error=EIO' && !mayHaveVoted) {
+    if (mode === 'error=EIO') {
       assert.match(output, /Consul runs as before|Nothing was changed/)
       await serves('consul')
     }
@@ -47,14 +54,14 @@ async function failEachStep(scene: Scene, layout: Layout, role: Role, rotation: 
   }
 }
 
-/** Proconsul exits as soon as the service has started it. */
-async function failTheStart({ machine, sh, run, serves }: Scene, role: Role): Promise<void> {
+/** The service fails before it has started Proconsul. */
+async function failTheStart({ machine, sh, run, serves }: Scene): Promise<void> {
   const fails = `[Service]\nExecStartPre=/bin/sh -c 'test -z "$$PROCONSUL_DATA_DIR" || { echo broken; exit 1; }'\n`
   await machine.write(`${DROP_INS}/broken.conf`, fails)
   const { status, output } = await run('proconsul-take-over')
   assert.equal(status, 1, output)
-  assert.match(output, role === 'server' ? /Consul was not started again.*go-back -data=empty/s : /runs as before/)
-  if (role !== 'server') await serves('consul')
+  assert.match(output, /runs as before/)
+  await serves('consul')
   await sh(`rm ${DROP_INS}/broken.conf`)
 }
 
@@ -75,7 +82,7 @@ export function layouts(role: Role): void {
         assert.equal(await pid(), before.pid)
 
         await failEachStep(scene, layout, role, rotation)
-        await failTheStart(scene, role)
+        await failTheStart(scene)
         await succeeds('proconsul-take-over')
         await serves('proconsul')
         assert.match((await run('proconsul-take-over')).output, /already been migrated.*status 1/s)
