@@ -6,7 +6,7 @@ export const BOUNDS_MS = {
   /** The check's first run, the agent's sync, and a write. */
   registration: 12_000,
   /** An agent that cannot sync reports it by gossip. */
-  badNews: 10_000,
+  unsynced: 10_000,
   /** The agent announces it. */
   leave: 5000,
   /** Two rounds of probes, and the timeout of a suspicion that others confirm. */

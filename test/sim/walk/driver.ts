@@ -36,10 +36,10 @@ export const NO_REPLY: Reply = { status: 0, body: Buffer.alloc(0) }
 
 export interface AgentProcess {
   readonly exited: Promise<unknown>
-  /** Sends the token of `tokenFor`. */
-  request(method: string, path: string, body: string | Uint8Array, timeoutMs: Millis): Promise<Reply>
-  /** Asks for A records. @returns undefined at the timeout */
-  resolve(name: string, timeoutMs: Millis): Promise<DecodedPacket | undefined>
+  /** @param token defaults to that of `tokenFor` */
+  request(method: string, path: string, body: string | Uint8Array, timeoutMs: Millis, token?: string): Promise<Reply>
+  /** @param type defaults to A. @returns undefined at the timeout */
+  resolve(name: string, timeoutMs: Millis, type?: 'A' | 'SRV'): Promise<DecodedPacket | undefined>
   terminate(): void
   kill(): void
   /** Its address is silent until an agent starts there. */
@@ -75,6 +75,10 @@ export interface Driver {
   cutPartially(some: readonly string[], others: readonly string[], port: number | undefined): void
   /** Call before the first start. @returns a URL that all agents reach, also in a partition */
   serveWebhook(webhook: Webhook): string
+  /** Sets the result of the HTTP probes of an endpoint. @returns its URL, which all agents reach */
+  setEndpoint(name: string, isPassing: boolean): string
+  /** Makes every leader ignore unsynced reports, as Consul's does, or ends that. Absent for real processes. */
+  ignoreReports?(isIgnoring: boolean): void
 }
 
 export const RECOVERY_TOKEN = '00000000-0000-4000-8000-00000000eeee'

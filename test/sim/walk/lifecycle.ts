@@ -2,7 +2,7 @@
 import type { Millis } from '../../../src/base/text/units.ts'
 import { loggedExceptions } from '../../support/leaks.ts'
 import { BOUNDS_MS } from './bounds.ts'
-import { bootstrapSettingsOf, hostNameOf, joinListOf, listedBy } from './configuration.ts'
+import { bootstrapSettingsOf, hostNameOf, joinListOf, listedBy, listsMember } from './configuration.ts'
 import { type AgentProcess, CHECK_TARGETS, type Launch } from './driver.ts'
 import type { Agent } from './model.ts'
 import type { Walk } from './walk.ts'
@@ -101,6 +101,13 @@ export async function endAgent(
   if (!hasExited) walk.fail('exit', `${agent.id} still runs after "${ending}"`)
 }
 
+/** Restarts a client agent after a change of its configuration file. */
+export async function reconfigure(walk: Walk, agent: Agent, ending: Ending = 'stop'): Promise<void> {
+  const guides = listsMember(walk, agent) ? listedBy(walk, agent) : walk.model.reachable('server')
+  await endAgent(walk, agent, ending)
+  await startAgent(walk, agent, { joinList: joinListOf(walk, guides) })
+}
+
 export function emptyDirectory({ model }: Walk, agent: Agent): void {
   agent.directory = model.unique(agent.id)
   agent.isFounder = false
@@ -116,7 +123,8 @@ function settingsOf(walk: Walk, agent: Agent): Launch['settings'] {
     server: agent.role !== 'client',
     ...bootstrapSettingsOf(walk, agent),
     retry_join: agent.joinList,
-    services: [definitionOf('web', 'healthy')],
+    services: [{ ...definitionOf('web', 'healthy'), token: walk.tokens.get('web') }, ...(agent.file.services ?? [])],
+    checks: agent.file.checks,
   }
   const added: { proconsul?: object }[] = walk.settings.map((settingsFor) => settingsFor(agent))
   const proconsul = Object.assign({}, ...added.map((each) => each.proconsul))

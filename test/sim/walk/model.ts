@@ -29,6 +29,10 @@ export class Agent {
   /** The `retry_join` of its last start. */
   joinList: readonly string[] = []
   isInMaintenance = false
+  /** Whether a node check that belongs in the catalog is critical. */
+  hasFailingCheck = false
+  /** What a step has added to its configuration file for a while. */
+  file: { services?: object[]; checks?: object[]; tokens?: object } = {}
   /** Who it was when it failed, and until when gossip may keep the name for that node. */
   readonly reservations: (Pick<Agent, 'name' | 'address' | 'directory'> & { until: Instant })[] = []
   /** The same for the WAN, which notices a failure much later. */
@@ -60,6 +64,10 @@ export class Agent {
       ({ name, address, directory }) => name === this.name && address !== this.address && directory !== this.directory,
     )
     return Math.max(0, ...rivals.map(({ until }) => until))
+  }
+
+  get isOutOfService(): boolean {
+    return this.isInMaintenance || this.hasFailingCheck
   }
 
   get isCutOff(): boolean {
@@ -155,7 +163,7 @@ export class Model {
       instances.push({ service: 'api', node, address, isCertain: true })
     for (const agent of this.agents) {
       const isRunning = agent.process !== undefined
-      if (agent.role === 'remote' || !(isRunning || agent.isStarting) || agent.isInMaintenance) continue
+      if (agent.role === 'remote' || !(isRunning || agent.isStarting) || agent.isOutOfService) continue
       const place = { agent, node: agent.name, address: agent.address }
       if (!this.stored.drains.has(agent.name)) instances.push({ ...place, service: 'web', isCertain: isRunning })
       if (agent.api.includes('healthy'))

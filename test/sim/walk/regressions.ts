@@ -68,5 +68,5 @@ export const REGRESSIONS = {
     'clients=1 neighbour: wait 5; kill s1; start s1; wait 30; leave s1; wait 120; misjoin s3 inbound',
   'client agents follow two recoveries from one backup': 'servers=1 clients=1: recover-servers 3 all twice',
   'an agent that is cut off from five servers stays alive while one other agent reaches it':
-    'seed=2 servers=5 clients=2 roles: partial-cut c1 links dead primary replica primary',
+    'seed=2 servers=5 clients=2 database: database c1 links fail recover demote promote',
 }

@@ -1,6 +1,7 @@
-/** Shrinks a failing plan by dropping steps, features and choices, as long as the same judge objects. */
+/** Shrinks a failing plan by dropping steps, their options, features and choices, as long as the same judge objects. */
 import { shrink } from '../../support/shrink.ts'
 import { DEFAULT_CONFIGURATION } from './configuration.ts'
+import { stepsOf } from './features/index.ts'
 import type { Plan } from './plan.ts'
 import type { Finding } from './walk.ts'
 
@@ -22,6 +23,12 @@ export async function shrinkPlan(
     return true
   }
   await shrink(best.plan.actions, (actions) => failsWith({ actions }))
+  for (const [at, [name, ...args]] of best.plan.actions.entries()) {
+    const from = stepsOf(best.plan)[name]?.optionsFrom ?? args.length
+    await shrink(args.slice(from), (options) =>
+      failsWith({ actions: best.plan.actions.with(at, [name, ...args.slice(0, from), ...options]) }),
+    )
+  }
   await shrink(best.plan.features, (features) => failsWith({ features }))
   for (const [key, option] of Object.entries(DEFAULT_CONFIGURATION))
     if (best.plan[key as keyof Plan] !== option) await failsWith({ [key]: option })

@@ -8,6 +8,7 @@ import type { Host } from '../../../src/host/host.ts'
 import { World } from '../../../src/sim/world.ts'
 import { ROOT } from '../agents/datacenter.ts'
 import { DataDirectory } from '../agents/disk.ts'
+import { ignoreUnsyncedReports } from '../agents/foreign-leader.ts'
 import { bodyOf, Machine } from '../agents/machine.ts'
 import { IpNetwork } from '../agents/network.ts'
 import { SimProcess } from '../agents/process.ts'
@@ -41,6 +42,7 @@ export async function simulate(plan: Plan, tracing: Tracing = {}): Promise<Findi
     return driver.world.run(Number.POSITIVE_INFINITY, () => walk.isOver)
   }, walk.onError)
   for (const machine of driver.running) machine.crash()
+  driver.ignoreReports(false)
   return walk.outcome
 }
 
@@ -51,6 +53,9 @@ class SimulatedDriver implements Driver {
   readonly keyFile = '/simulated.keys'
   readonly world = new World()
   readonly running = new Set<Machine>()
+  /** The addresses and URLs whose probes pass. */
+  readonly passing = new Set<unknown>([CHECK_TARGETS.healthy])
+  readonly ignoreReports = ignoreUnsyncedReports
   /** The operator's and the applications' clock, which is suspended with the machines. */
   readonly #clock = new SimProcess(this.world)
   readonly #links: IpNetwork
@@ -110,6 +115,13 @@ class SimulatedDriver implements Driver {
     return 'http://receiver.test/'
   }
 
+  setEndpoint(name: string, isPassing: boolean): string {
+    const url = `http://application.test/${name}`
+    if (isPassing) this.passing.add(url)
+    else this.passing.delete(url)
+    return url
+  }
+
   partition(addresses: readonly string[]): void {
     const all = Array.from({ length: 254 }, (_, i) => ({ ip: `${this.network}.${i + 1}` }))
     const inside = all.filter(({ ip }) => addresses.includes(ip))
@@ -143,7 +155,7 @@ class SimulatedAgent implements AgentProcess {
     const machine = this.#machine
     machine.onHost = (host) => {
       host.probe = async (probe) => ({
-        status: Object.values(probe).includes(CHECK_TARGETS.healthy) ? 'passing' : 'critical',
+        status: Object.values(probe).some((target) => this.#driver.passing.has(target)) ? 'passing' : 'critical',
         output: '',
       })
       if (this.#driver.fetch !== undefined) host.fetch = this.#driver.fetch
@@ -156,9 +168,15 @@ class SimulatedAgent implements AgentProcess {
     machine.ended!.then(exit, exit)
   }
 
-  request(method: string, path: string, body: string | Uint8Array, timeoutMs: Millis): Promise<Reply> {
+  request(
+    method: string,
+    path: string,
+    body: string | Uint8Array,
+    timeoutMs: Millis,
+    token = tokenFor(path, this.#driver),
+  ): Promise<Reply> {
     const reply = this.#machine
-      .request(path, { method, body, timeoutMs, headers: { 'x-consul-token': tokenFor(path, this.#driver) } })
+      .request(path, { method, body, timeoutMs, headers: { 'x-consul-token': token } })
       .then(async (response) => ({
         status: response.status,
         body: await bodyOf(response),
@@ -167,9 +185,9 @@ class SimulatedAgent implements AgentProcess {
     return Promise.race([reply, this.#driver.sleep(timeoutMs).then(() => NO_REPLY)])
   }
 
-  resolve(name: string, timeoutMs: Millis): ReturnType<AgentProcess['resolve']> {
+  resolve(name: string, timeoutMs: Millis, type: 'A' | 'SRV' = 'A'): ReturnType<AgentProcess['resolve']> {
     const additionals = [{ type: 'OPT', name: '.', udpPayloadSize: DNS_PAYLOAD_BYTES } as OptAnswer]
-    return this.#machine.queryDns({ type: 'query', id: 1, questions: [{ type: 'A', name }], additionals }, timeoutMs)
+    return this.#machine.queryDns({ type: 'query', id: 1, questions: [{ type, name }], additionals }, timeoutMs)
   }
 
   terminate(): void {

@@ -8,6 +8,7 @@ export class Sketch {
   readonly running: Set<string>
   readonly stopped = new Set<string>()
   readonly spare: string
+  readonly features: readonly string[]
   /** The steps so far. */
   readonly taken: string[] = []
   isPartitioned = false
@@ -17,6 +18,7 @@ export class Sketch {
     const { initial, spare } = agentsOf(shape)
     this.running = new Set(initial)
     this.spare = spare
+    this.features = shape.features
     this.#random = random
   }
 

@@ -44,6 +44,8 @@ export class Walk {
   readonly afterWipe: (() => Promise<unknown>)[] = []
   /** One for each application with a blocking query. */
   readonly watches: { restart(): void }[] = []
+  /** The tokens of least privilege, by the service or agent that holds them. The others use the management token. */
+  readonly tokens = new Map<string, string>()
   enrollmentOf: ((agent: Agent) => Enrollment) | undefined
   isOver = false
   readonly #end = Promise.withResolvers<Finding | undefined>()
@@ -102,11 +104,11 @@ export class Walk {
     at: Agent | undefined,
     request: string,
     content: object | string = '',
-    timeoutMs = WRITE_TIMEOUT_MS,
+    { timeoutMs = WRITE_TIMEOUT_MS, token }: { timeoutMs?: Millis; token?: string | undefined } = {},
   ): Promise<Reply> {
     const [method, path] = request.split(' ') as [string, string]
     const body = typeof content === 'string' || content instanceof Uint8Array ? content : JSON.stringify(content)
-    return at?.process?.request(method, path, body, timeoutMs) ?? NO_REPLY
+    return at?.process?.request(method, path, body, timeoutMs, token) ?? NO_REPLY
   }
 
   /** Reads a list, which is empty at status 404. */
@@ -116,9 +118,14 @@ export class Walk {
 
   /** @throws Unanswered */
   async read<T>(at: Agent | undefined, path: string, otherStatus?: number): Promise<T> {
-    const { status, body } = await this.send(at, `GET ${path}`, '', READ_TIMEOUT_MS)
+    const { status, body } = await this.send(at, `GET ${path}`, '', { timeoutMs: READ_TIMEOUT_MS })
     if (status !== 200 && status !== otherStatus) throw new Unanswered(`GET ${path} at ${at?.id}: ${status} ${body}`)
     return status === 404 ? (null as T) : JSON.parse(String(body))
+  }
+
+  /** Sends a write that creates an object. @returns its ID. @throws Unanswered */
+  async create(at: Agent | undefined, request: string, content: object): Promise<string> {
+    return JSON.parse(String(await this.insist(at, request, content))).ID
   }
 
   /** Repeats an idempotent request for as long as the cluster has an excuse. @throws Unanswered */

@@ -34,9 +34,15 @@ export class RealAgent implements AgentProcess {
     this.#place = place
   }
 
-  request(method: string, path: string, content: string | Uint8Array, timeoutMs: Millis): Promise<Reply> {
+  request(
+    method: string,
+    path: string,
+    content: string | Uint8Array,
+    timeoutMs: Millis,
+    token?: string,
+  ): Promise<Reply> {
     const { address: host, driver } = this.#place
-    const headers = { 'x-consul-token': tokenFor(path, driver) }
+    const headers = { 'x-consul-token': token ?? tokenFor(path, driver) }
     const signal = AbortSignal.timeout(timeoutMs)
     return new Promise((done) => {
       const fail = () => done(NO_REPLY)
@@ -49,9 +55,9 @@ export class RealAgent implements AgentProcess {
     })
   }
 
-  resolve(name: string, timeoutMs: Millis): ReturnType<AgentProcess['resolve']> {
+  resolve(name: string, timeoutMs: Millis, type: 'A' | 'SRV' = 'A'): ReturnType<AgentProcess['resolve']> {
     const { address, driver } = this.#place
-    const response = queryDns(8600, name, 'A', address, DNS_PAYLOAD_BYTES).catch(() => undefined)
+    const response = queryDns(8600, name, type, address, DNS_PAYLOAD_BYTES).catch(() => undefined)
     return Promise.race([response, driver.sleep(timeoutMs).then(() => undefined)])
   }
 

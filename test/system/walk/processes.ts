@@ -23,6 +23,7 @@ import { Network } from './network.ts'
 
 const COMMAND_TIMEOUT_MS: Millis = 60_000
 const WEBHOOK_PORT = 9000
+const APPLICATION_PORT = 9001
 
 export async function runOnProcesses(plan: Plan, tracing: Tracing = {}): Promise<Finding | undefined> {
   const driver = new ProcessDriver()
@@ -45,6 +46,12 @@ class ProcessDriver implements Driver {
   /** The data directories that are in the format of Consul's servers. */
   readonly #ofConsul = new Set<string>()
   readonly #receiver = createServer()
+  readonly #bridge = `${this.network}.254`
+  /** The paths whose probes pass. */
+  readonly #passing = new Set<string>()
+  readonly #application = createServer(({ url }, response) =>
+    response.writeHead(this.#passing.has(url!) ? 200 : 503).end(),
+  ).listen(APPLICATION_PORT, this.#bridge)
   #previousRelease: string | undefined
   #hosts: Hosts | undefined
   #isClosed = false
@@ -119,19 +126,24 @@ class ProcessDriver implements Driver {
   }
 
   serveWebhook(webhook: Webhook): string {
-    const bridge = `${this.network}.254`
-    this.#receiver.listen(WEBHOOK_PORT, bridge).on('request', async (request, response) => {
+    this.#receiver.listen(WEBHOOK_PORT, this.#bridge).on('request', async (request, response) => {
       // The sender may be killed meanwhile.
       const body = await text(request).catch(() => undefined)
       if (body !== undefined) response.writeHead(webhook(String(request.headers['webhook-id']), body)).end()
     })
-    return `http://${bridge}:${WEBHOOK_PORT}/`
+    return `http://${this.#bridge}:${WEBHOOK_PORT}/`
+  }
+
+  setEndpoint(name: string, isPassing: boolean): string {
+    if (isPassing) this.#passing.add(`/${name}`)
+    else this.#passing.delete(`/${name}`)
+    return `http://${this.#bridge}:${APPLICATION_PORT}/${name}`
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
     await Promise.all(this.#processes.map((process) => process.kill()))
-    this.#receiver.close().closeAllConnections()
+    for (const server of [this.#receiver, this.#application]) server.close().closeAllConnections()
     this.#links.remove()
     this.#hosts?.remove()
     rmSync(this.#root, { recursive: true, force: true })

@@ -2,6 +2,7 @@
 import type { Plan } from '../plan.ts'
 import { STEPS } from '../steps/index.ts'
 import type { Steps } from '../steps/step.ts'
+import { DATABASE } from './database/index.ts'
 import { DNS_CACHE } from './dns-cache.ts'
 import { DRAINS } from './drains.ts'
 import { ENROLLED } from './enrolled.ts'
@@ -13,6 +14,7 @@ import { NOTIFICATIONS } from './notifications.ts'
 import { ROLES_FEATURE } from './roles.ts'
 import { SECOND_DATACENTER } from './second-datacenter.ts'
 import { DEFAULT_DENY, ENCRYPTION } from './security.ts'
+import { LEAST_PRIVILEGE } from './tokens.ts'
 import { startingOn } from './versions.ts'
 
 export const FEATURES: Record<string, Feature> = {
@@ -30,6 +32,8 @@ export const FEATURES: Record<string, Feature> = {
   neighbour: NEIGHBOUR,
   notifications: NOTIFICATIONS,
   roles: ROLES_FEATURE,
+  tokens: LEAST_PRIVILEGE,
+  database: DATABASE,
 }
 
 export function featuresOf({ features }: Pick<Plan, 'features'>): Feature[] {

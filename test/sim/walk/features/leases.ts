@@ -26,7 +26,8 @@ export const LEASES: Feature = {
     }
     walk.afterWipe.push(register)
     await register()
-    const renew = () => walk.send(walk.server, `PUT /v1/catalog/renew/lease?node=${TASK.node}`, '', READ_TIMEOUT_MS)
+    const renew = () =>
+      walk.send(walk.server, `PUT /v1/catalog/renew/lease?node=${TASK.node}`, '', { timeoutMs: READ_TIMEOUT_MS })
     walk.repeat(TTL_MS / 3 - READ_TIMEOUT_MS, async () => agentless.has(TASK) && renew())
   },
   steps: {

@@ -4,7 +4,6 @@
  */
 import type { HealthCheck, HistoryEvent } from '../../../../src/api/index.ts'
 import type { Instant } from '../../../../src/base/text/units.ts'
-import { markKindOf } from '../../../../src/model/catalog/unsynced-check.ts'
 import { BOUNDS_MS } from '../bounds.ts'
 import type { Agent } from '../model.ts'
 import { findAgent, ignoreUnanswered } from '../operator.ts'
@@ -72,7 +71,7 @@ class Receiver {
   /** The other judges compare the catalog with the model. */
   async #differences(): Promise<string[]> {
     const checks = await this.#walk.list<HealthCheck>(this.#walk.server, '/v1/health/state/any')
-    const real = checks.filter(({ CheckID }) => !CheckID.startsWith('_') || markKindOf(CheckID))
+    const real = checks.filter(({ CheckID }) => !CheckID.startsWith('_') || CheckID.includes('_proconsul_unsynced:'))
     const byName = new Map(real.map((check) => [`${check.CheckID} on ${check.Node}`, check]))
     return [...new Set([...byName.keys(), ...this.#critical])].flatMap((name) => {
       const { Status = 'gone', ModifyIndex = 0 } = byName.get(name) ?? {}

@@ -1,20 +1,21 @@
 /** Features that secure the cluster, and must change nothing that the judges see. */
 import { RECOVERY_TOKEN } from '../driver.ts'
+import type { Walk } from '../walk.ts'
 import type { Feature } from './feature.ts'
 
+/** @param own replaces the management token as the agent's own tokens */
+export function aclSettings(
+  { driver: { managementToken: token } }: Walk,
+  own: object = { agent: token, default: token },
+): object {
+  const tokens = { initial_management: token, replication: token, agent_recovery: RECOVERY_TOKEN, ...own }
+  const acl = { enabled: true, default_policy: 'deny', enable_token_replication: true, tokens }
+  return { primary_datacenter: 'dc1', acl }
+}
+
 export const DEFAULT_DENY: Feature = {
-  chance: 0.5,
-  prepare({ settings, driver: { managementToken: token } }) {
-    const tokens = {
-      initial_management: token,
-      agent: token,
-      default: token,
-      replication: token,
-      agent_recovery: RECOVERY_TOKEN,
-    }
-    const acl = { enabled: true, default_policy: 'deny', enable_token_replication: true, tokens }
-    settings.push(() => ({ primary_datacenter: 'dc1', acl }))
-  },
+  chance: 0.4,
+  prepare: (walk) => walk.plan.features.includes('tokens') || walk.settings.push(() => aclSettings(walk)),
 }
 
 export const ENCRYPTION: Feature = {

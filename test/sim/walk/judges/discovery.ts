@@ -97,7 +97,9 @@ function watch(walk: Walk, service: string, agent: Agent): void {
     const request = `GET /v1/health/service/${service}?passing&index=${current()?.index ?? 0}`
     const { status, body, index } = await new Promise<Reply>((resolve, reject) => {
       abandon = () => resolve(NO_REPLY)
-      walk.send(agent, request, '', WATCH_TIMEOUT_MS).then(resolve, reject)
+      walk
+        .send(agent, request, '', { timeoutMs: WATCH_TIMEOUT_MS, token: walk.tokens.get(service) })
+        .then(resolve, reject)
     })
     if (status !== 200 || agent.process !== process) return walk.driver.sleep(1000)
     last = { process, index, addresses: addressesOf(JSON.parse(String(body))) }

@@ -74,11 +74,14 @@ export function revertTo({ model, deadlines }: Walk, { at, stored }: Omit<Saved,
 }
 
 /** Registers an instance without an agent, which only the servers' data has, and waits until all have read it. */
-export async function addExternal(walk: Walk): Promise<void> {
+export async function addExternal(walk: Walk, how = 'catalog'): Promise<void> {
   const { model, deadlines } = walk
   const [Node, Address] = [model.unique('external'), model.newExternalAddress()]
   model.stored.externals.set(Node, Address)
   deadlines.changed(BOUNDS_MS.write)
-  await walk.insist(walk.server, 'PUT /v1/catalog/register', { Node, Address, Service: { Service: 'api', Port: 80 } })
+  const Service = { ID: 'api', Service: 'api', Port: 80 }
+  const operations = [{ Node: { Verb: 'set', Node: { Node, Address } } }, { Service: { Verb: 'set', Node, Service } }]
+  if (how === 'txn') await walk.insist(walk.server, 'PUT /v1/txn', operations)
+  else await walk.insist(walk.server, 'PUT /v1/catalog/register', { Node, Address, Service })
   await walk.driver.sleep(BOUNDS_MS.write)
 }

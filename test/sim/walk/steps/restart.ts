@@ -38,7 +38,7 @@ export const RESTART_STEPS: Steps = {
 /** @returns the agent's refusal */
 async function restart(walk: Walk, agent: Agent, isRequired: boolean): Promise<string | undefined> {
   const request = `PUT /v1/agent/restart?timeout=${isRequired ? TIMEOUT_MS : 10_000}ms`
-  const { status, body } = await walk.send(agent, request, '', 2 * TIMEOUT_MS)
+  const { status, body } = await walk.send(agent, request, '', { timeoutMs: 2 * TIMEOUT_MS })
   if (status !== 200 && isRequired) walk.fail('restart', `${agent.id} does not restart: ${body}`)
   if (status !== 200) return `${status} ${body}`
   const before: RestartStatus = JSON.parse(String(body))

@@ -1,12 +1,15 @@
 /**
  * Steps on an agent's services. `register AGENT healthy | dead | none` registers, replaces or removes `api`.
  * `crash-register AGENT VARIANT WRITES` kills the agent during that. `maintenance AGENT` switches that mode on or off.
+ * `external catalog | txn` registers an instance of `api` on a node without an agent.
  */
 import { BOUNDS_MS } from '../bounds.ts'
 import type { AgentProcess, Reply } from '../driver.ts'
 import { definitionOf, endAgent } from '../lifecycle.ts'
 import type { Registration } from '../model.ts'
 import { findAgent } from '../operator.ts'
+import type { Walk } from '../walk.ts'
+import { addExternal } from './outage.ts'
 import type { Steps } from './step.ts'
 
 const TIMEOUT_MS = 20_000
@@ -25,7 +28,7 @@ export const SERVICE_STEPS: Steps = {
         walk.deadlines.changed(BOUNDS_MS.registration, agent.readyAt)
       }
       become([...agent.api, variant])
-      const { status, body } = await register(agent.process, variant)
+      const { status, body } = await register(walk, agent.process, variant)
       return status === 200 ? become([variant]) : `${status} ${body}`
     },
   },
@@ -45,9 +48,14 @@ export const SERVICE_STEPS: Steps = {
       walk.deadlines.changed(BOUNDS_MS.registration)
       return endAgent(walk, agent, 'kill', async (process) => {
         process.killAfterWrites(Number(writes))
-        if ((await register(process, variant)).status === 200) agent.api = [variant]
+        if ((await register(walk, process, variant)).status === 200) agent.api = [variant]
       })
     },
+  },
+  external: {
+    weight: 3,
+    draw: (sketch) => [sketch.pick(['catalog', 'txn'])],
+    take: (walk, [how]) => addExternal(walk, how),
   },
   maintenance: {
     weight: 2,
@@ -63,7 +71,14 @@ export const SERVICE_STEPS: Steps = {
   },
 }
 
-function register(process: AgentProcess, variant: Registration): Promise<Reply> {
-  if (variant === 'none') return process.request('PUT', '/v1/agent/service/deregister/api', '', TIMEOUT_MS)
-  return process.request('PUT', '/v1/agent/service/register', JSON.stringify(definitionOf('api', variant)), TIMEOUT_MS)
+function register(walk: Walk, process: AgentProcess, variant: Registration): Promise<Reply> {
+  const token = walk.tokens.get('api')
+  if (variant === 'none') return process.request('PUT', '/v1/agent/service/deregister/api', '', TIMEOUT_MS, token)
+  return process.request(
+    'PUT',
+    '/v1/agent/service/register',
+    JSON.stringify(definitionOf('api', variant)),
+    TIMEOUT_MS,
+    token,
+  )
 }

@@ -5,6 +5,8 @@ import type { Walk } from '../walk.ts'
 export interface Step {
   /** How often it is drawn, relative to the others. */
   weight: number
+  /** Shrinking may drop the arguments from this position on. */
+  optionsFrom?: number
   /** Updates the sketch. @returns the step's arguments, or undefined if it does not apply now */
   draw(sketch: Sketch): string[] | undefined
   /**
