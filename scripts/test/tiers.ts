@@ -20,6 +20,7 @@ const EXCLUSIVE = [
 /** Started last, these would leave a core idle at the end of the run. */
 const STARTED_FIRST = [
   'test/system/walk/walk.test.ts',
+  'test/system/walk/excuses.test.ts',
   'test/system/sim/gossip.test.ts',
   'test/system/cluster/recovery.test.ts',
   'test/system/cluster/downgrade.test.ts',

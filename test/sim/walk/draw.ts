@@ -3,10 +3,12 @@ import { type Random, seededRandom } from '../../../src/base/random.ts'
 import { CHOICES, type Configuration, DEFAULT_CONFIGURATION } from './configuration.ts'
 import { FEATURES, stepsOf } from './features/index.ts'
 import type { Action, Plan } from './plan.ts'
+import { isPortable, portableArgs } from './portable.ts'
 import { Sketch } from './sketch.ts'
 
 /** Without the pauses. */
-const STEPS_PER_PLAN = 14
+const STEPS_PER_PLAN = { usual: 14, beside: 5 }
+const BESIDE_CLIENTS_MAX = 2
 
 function drawConfiguration(random: Random): Configuration {
   const pick = <T>(options: readonly T[]) => options[random.int(options.length)]!
@@ -14,22 +16,29 @@ function drawConfiguration(random: Random): Configuration {
   return { bootstrap: pick(CHOICES.bootstrap), join: pick([...CHOICES.join, 'servers', 's1']), by: pick(CHOICES.by) }
 }
 
-/** @param required features that the plan has in any case */
-export function drawPlan(seed: number, required: readonly string[] = []): Plan {
+/**
+ * @param required features that the plan has in any case
+ * @param options.isBeside draws a short plan that other versions can run too
+ */
+export function drawPlan(seed: number, required: readonly string[] = [], { isBeside = false } = {}): Plan {
   const random = seededRandom(seed ^ 0x2545f491)
-  const drawn = Object.keys(FEATURES).filter((name) => random.float() < FEATURES[name]!.chance)
+  const drawn = Object.keys(FEATURES).filter(
+    (name) => random.float() < FEATURES[name]!.chance && (!isBeside || isPortable(name)),
+  )
   const excluded = required.flatMap((name) => FEATURES[name]?.excludes ?? [])
   const features = [...new Set([...required, ...drawn.filter((name) => !excluded.includes(name))])]
   const size = { servers: random.float() < 0.35 ? 1 : 3, clients: [1, 2, 2, 2, 3, 4][random.int(6)]! }
+  if (isBeside) size.clients = Math.min(size.clients, BESIDE_CLIENTS_MAX)
   // `consul cluster` writes the configuration of enrolled agents.
   const configuration = features.includes('enrolled') ? DEFAULT_CONFIGURATION : drawConfiguration(random)
   const shape = { seed, ...size, ...configuration, features }
-  const sketch = new Sketch(shape, random)
+  const sketch = new Sketch(shape, random, isBeside)
   const urn = Object.entries(stepsOf(shape)).flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry))
   const actions: Action[] = []
-  while (sketch.taken.length < STEPS_PER_PLAN) {
+  while (sketch.taken.length < STEPS_PER_PLAN[isBeside ? 'beside' : 'usual']) {
     const [name, step] = sketch.pick(urn)
-    const args = step.draw(sketch)
+    const drawnArgs = step.draw(sketch)
+    const args = isBeside && drawnArgs ? portableArgs(step, drawnArgs) : drawnArgs
     if (args === undefined) continue
     if (actions.length > 0 && sketch.chance(0.75)) actions.push(['wait', sketch.pause()])
     sketch.taken.push(name)

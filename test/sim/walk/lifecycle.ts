@@ -26,7 +26,7 @@ export function definitionOf(name: string, variant: keyof typeof CHECK_TARGETS):
 
 /** Starts a process that the model does not know of. @param overrides replace the agent's usual settings */
 export function launchAgent(walk: Walk, agent: Agent, overrides: object, snapshot?: Uint8Array): Promise<AgentProcess> {
-  const isVerbose = walk.tracing.hasLogs ?? false
+  const isVerbose = walk.options.hasLogs ?? false
   const onLog = (line: string) => {
     if (isVerbose) walk.note(`    ${agent.id} ${line.replace(/^\d\S+ /, '').trimEnd()}`)
     if (loggedExceptions(line).length > 0) walk.onError(`${agent.id} logs ${line}`)
@@ -62,6 +62,7 @@ export async function startAgent(
   deadlines.changed(BOUNDS_MS.start)
   deadlines.resume(agent, BOUNDS_MS.start)
   const process = await launchAgent(walk, agent, {}, snapshot)
+  walk.presence.milestone(`start of ${agent.id}`)
   agent.isStarting = false
   agent.process = process
   void process.exited.then(() => agent.process === process && walk.fail('exit', `${agent.id} has exited by itself`))

@@ -110,6 +110,8 @@ export class Model {
   readonly agents: Agent[]
   stored = nothingStored()
   saved: Saved | undefined
+  /** The last acknowledged value of each key, whatever the servers have lost since. */
+  readonly acknowledged = new Map<string, string>()
   /** The sessions that must exist. */
   readonly sessions = new Map<Agent, { id: string; createdAt: Instant }>()
   /** The healthy instances that have no agent. */

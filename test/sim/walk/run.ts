@@ -13,7 +13,7 @@ const AFTERMATH_MS = 35_000
 
 export function run(walk: Walk): Promise<Finding | undefined> {
   const diagnose = async (error: unknown) => {
-    throw error instanceof Unanswered && !walk.isOver
+    throw error instanceof Unanswered && !walk.isOver && !walk.options.isReference
       ? new Unanswered(`${error.message}; ${await secondOpinion(walk)}`)
       : error
   }
@@ -29,17 +29,20 @@ async function play(walk: Walk): Promise<void> {
   if (unknown !== undefined) return walk.fail('plan', `the step "${unknown[0]}" is unknown, or needs a feature`)
   const take = async ([name, ...args]: Action) => {
     walk.note([name, ...args].join(' '))
+    walk.presence.milestone('step')
     let obstacle: unknown
     for (const feature of featuresOf(walk.plan)) obstacle ??= await feature.obstacle?.(walk, [name, ...args])
     obstacle ??= await steps[name]!.take(walk, args)
     if (typeof obstacle === 'string') walk.note(`  skipped: ${obstacle}`)
+    walk.presence.recording.taken.push(typeof obstacle !== 'string')
   }
   await formCluster(walk)
   for (const action of walk.plan.actions) if (!walk.isOver) await take(action)
   if (walk.model.isPartitioned) await take(['heal'])
+  walk.presence.milestone('end')
   await waitUntil(walk, Math.min(walk.deadlines.settledAt, walk.now + AFTERMATH_MS))
   await settle(walk)
-  await expectNoSurprise(walk)
+  if (!walk.options.isReference) await expectNoSurprise(walk)
 }
 
 async function formCluster(walk: Walk): Promise<void> {

@@ -15,18 +15,20 @@ export async function waitUntil(walk: Walk, end: Instant): Promise<void> {
   }
 }
 
-/** Waits until no judge has a complaint. */
+/** Waits until no judge has a complaint, or a reference run has had its time. */
 export async function settle(walk: Walk): Promise<void> {
   while (!walk.isOver && !(await judge(walk))) await walk.driver.sleep(2000)
+  walk.presence.milestone('settled')
 }
 
 async function judge(walk: Walk): Promise<boolean> {
   const isDue = walk.now >= walk.deadlines.settledAt
   const complaint = await firstComplaint(walk)
   if (complaint === undefined) return true
-  if (isDue) walk.fail(complaint.kind, `${complaint.detail}; ${await secondOpinion(walk)}`)
+  if (isDue && walk.options.isReference) walk.note(`  overdue: ${complaint.detail}`)
+  else if (isDue) walk.fail(complaint.kind, `${complaint.detail}; ${await secondOpinion(walk)}`)
   else walk.note(`  settling: ${complaint.detail}`)
-  return false
+  return isDue
 }
 
 async function firstComplaint(walk: Walk): Promise<Finding | undefined> {

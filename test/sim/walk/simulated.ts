@@ -27,15 +27,15 @@ import {
 } from './driver.ts'
 import type { Plan } from './plan.ts'
 import { run } from './run.ts'
-import { type Finding, type Tracing, Walk } from './walk.ts'
+import { type Finding, type RunOptions, Walk } from './walk.ts'
 
 /** The mesh's CA would take most of a run's CPU time, and TLS is not simulated. */
 const SETTINGS = { connect: { enabled: false }, ports: { grpc_tls: -1 }, telemetry: { enable_host_metrics: false } }
 
-export async function simulate(plan: Plan, tracing: Tracing = {}): Promise<Finding | undefined> {
+export async function simulate(plan: Plan, options: RunOptions = {}): Promise<Finding | undefined> {
   await prepareProcess()
   const driver = new SimulatedDriver(plan.seed)
-  const walk = new Walk(plan, driver, tracing)
+  const walk = new Walk(plan, driver, options)
   driver.world.onError = walk.onError
   await watched(() => {
     void run(walk)

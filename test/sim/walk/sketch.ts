@@ -2,19 +2,22 @@
 import type { Random } from '../../../src/base/random.ts'
 import { agentsOf, type Plan } from './plan.ts'
 
-const PAUSE_SECONDS_MAX = 100
+const PAUSE_SECONDS_MAX = { usual: 100, short: 40 }
 
 export class Sketch {
   readonly running: Set<string>
   readonly stopped = new Set<string>()
   readonly spare: string
   readonly features: readonly string[]
+  /** Whether the plan must take only a few minutes. */
+  readonly isShort: boolean
   /** The steps so far. */
   readonly taken: string[] = []
   isPartitioned = false
   readonly #random: Random
 
-  constructor(shape: Omit<Plan, 'actions'>, random: Random) {
+  constructor(shape: Omit<Plan, 'actions'>, random: Random, isShort: boolean) {
+    this.isShort = isShort
     const { initial, spare } = agentsOf(shape)
     this.running = new Set(initial)
     this.spare = spare
@@ -56,6 +59,6 @@ export class Sketch {
 
   /** In seconds, log-uniform. */
   pause(): string {
-    return String(Math.round(PAUSE_SECONDS_MAX ** this.#random.float()))
+    return String(Math.round(PAUSE_SECONDS_MAX[this.isShort ? 'short' : 'usual'] ** this.#random.float()))
   }
 }

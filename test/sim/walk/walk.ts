@@ -5,6 +5,7 @@ import { Deadlines } from './deadlines.ts'
 import { type Driver, type Enrollment, NO_REPLY, type Reply } from './driver.ts'
 import { type Agent, Model } from './model.ts'
 import type { Plan } from './plan.ts'
+import { Presence } from './presence.ts'
 
 export interface Finding {
   /** The judge's name. Shrinking keeps it. */
@@ -12,11 +13,13 @@ export interface Finding {
   detail: string
 }
 
-export interface Tracing {
+export interface RunOptions {
   /** Receives the steps, and the judges' complaints while the cluster settles. */
   print?: ((line: string) => void) | undefined
   /** Also prints the agents' logs. */
   hasLogs?: boolean | undefined
+  /** The run is only recorded, for a comparison. It goes on when a judge objects. */
+  isReference?: boolean
 }
 
 /** A request has failed, which is a finding only once the cluster must have settled. */
@@ -33,7 +36,8 @@ export class Walk {
   readonly driver: Driver
   readonly model: Model
   readonly deadlines: Deadlines
-  readonly tracing: Tracing
+  readonly options: RunOptions
+  readonly presence = new Presence(() => this.now)
   /** What the plan's features add to an agent's configuration. */
   readonly settings: ((agent: Agent) => object)[] = []
   /** By name. Each returns its complaint, if the cluster differs from the model. */
@@ -51,10 +55,10 @@ export class Walk {
   readonly #end = Promise.withResolvers<Finding | undefined>()
   readonly outcome = this.#end.promise
 
-  constructor(plan: Plan, driver: Driver, tracing: Tracing) {
+  constructor(plan: Plan, driver: Driver, options: RunOptions) {
     this.plan = plan
     this.driver = driver
-    this.tracing = tracing
+    this.options = options
     this.model = new Model(plan, driver.network)
     this.deadlines = new Deadlines(this.model, () => this.now)
   }
@@ -69,7 +73,7 @@ export class Walk {
   }
 
   note(text: string): void {
-    if (!this.isOver) this.tracing.print?.(`${(this.now / 1000).toFixed(3).padStart(8)} ${text}`)
+    if (!this.isOver) this.options.print?.(`${(this.now / 1000).toFixed(3).padStart(8)} ${text}`)
   }
 
   end(finding?: Finding): void {
@@ -78,12 +82,17 @@ export class Walk {
   }
 
   fail(kind: string, detail: string): void {
+    if (this.options.isReference) this.note(`  ${kind}: ${detail}`)
+    else this.#abort(kind, detail)
+  }
+
+  #abort(kind: string, detail: string): void {
     this.end({ kind, detail: `${detail} (at ${seconds(this.now)} s)` })
   }
 
   readonly onError = (error: unknown): void => {
-    if (error instanceof Unanswered) this.fail('request', error.message)
-    else this.fail('exception', String(error instanceof Error ? error.stack : error).replace(/\s+/g, ' '))
+    if (error instanceof Unanswered) this.#abort('request', error.message)
+    else this.#abort('exception', String(error instanceof Error ? error.stack : error).replace(/\s+/g, ' '))
   }
 
   /** After the servers' indexes have gone back, a blocking query waits for its timeout, as with Consul. */

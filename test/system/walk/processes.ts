@@ -11,8 +11,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Instant, Millis } from '../../../src/base/text/units.ts'
 import type { AgentProcess, Driver, Enrollment, Launch, Version, Webhook } from '../../sim/walk/driver.ts'
 import type { Plan } from '../../sim/walk/plan.ts'
+import type { Recording } from '../../sim/walk/presence.ts'
 import { run } from '../../sim/walk/run.ts'
-import { type Finding, type Tracing, Walk } from '../../sim/walk/walk.ts'
+import { type Finding, type RunOptions, Walk } from '../../sim/walk/walk.ts'
 import { CONSUL, type Launched, launchAgent } from '../../support/launch.ts'
 import { unpackPreviousRelease } from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
@@ -25,10 +26,16 @@ const COMMAND_TIMEOUT_MS: Millis = 60_000
 const WEBHOOK_PORT = 9000
 const APPLICATION_PORT = 9001
 
-export async function runOnProcesses(plan: Plan, tracing: Tracing = {}): Promise<Finding | undefined> {
+export interface Result {
+  finding: Finding | undefined
+  recording: Recording
+}
+
+export async function runOnProcesses(plan: Plan, options: RunOptions): Promise<Result> {
   const driver = new ProcessDriver()
   try {
-    return await run(new Walk(plan, driver, tracing))
+    const walk = new Walk(plan, driver, options)
+    return { finding: await run(walk), recording: walk.presence.recording }
   } finally {
     await driver.close()
   }

@@ -1,6 +1,4 @@
 /** The walk over operations (test/sim/walk) on real processes: plain, enrolled, and mixed with other versions. */
-import assert from 'node:assert/strict'
-import { join } from 'node:path'
 import { suite, test } from 'node:test'
 import { FILE_TIMEOUT_MS } from '../../../scripts/test/file-deadline.ts'
 import { drawPlan } from '../../sim/walk/draw.ts'
@@ -8,8 +6,8 @@ import { formatPlan } from '../../sim/walk/plan.ts'
 import { REGRESSIONS } from '../../sim/walk/regressions.ts'
 import { namespacesUnavailable } from '../../support/namespaces.ts'
 import { previousReleaseMissing } from '../../support/previous-release.ts'
-import { ROOT, runCommand } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
+import { assertWalkPasses } from './command.ts'
 
 const NO_RELEASE = previousReleaseMissing()
 const NO_NAMESPACES = namespacesUnavailable()
@@ -17,12 +15,9 @@ const NO_NAMESPACES = namespacesUnavailable()
 const PLANS_AT_ONCE = 3
 
 function walks(title: string, plan: string, missing: string | false = false): void {
-  test(title, { skip: NO_NAMESPACES ?? missing, timeout: 900_000 }, async () => {
-    const program = ['--conditions=proconsul-source', join(ROOT, 'test/sim/walk/main.ts')]
-    const args = [...program, '--processes', '--steps', '--plan', plan]
-    const { code, stdout, stderr } = await runCommand(args, { command: process.execPath })
-    assert.equal(code, 0, stdout + stderr)
-  })
+  test(title, { skip: NO_NAMESPACES ?? missing, timeout: 900_000 }, () =>
+    assertWalkPasses('--processes', '--plan', plan),
+  )
 }
 
 const everyAgent = (step: string) => ['s2', 's3', 's1', 'c1', 'c2'].map((id) => `${step} ${id}; wait 15`).join('; ')
@@ -57,5 +52,15 @@ suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: FILE_
     'an agent of Consul returns long after it has left, and is upgraded',
     'consul: put c2 a; register c2 healthy; wait 1; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',
     NO_CONSUL_1_16,
+  )
+  walks(
+    'an agent without a token removes its unsynced check under a leader of Consul',
+    'consul tokens database: database c1 port no-agent-token fail consul-leads',
+    NO_CONSUL_1_16,
+  )
+  test(
+    'a seed loses nothing beside the previous release',
+    { skip: NO_NAMESPACES ?? NO_RELEASE, timeout: 900_000 },
+    () => assertWalkPasses('--beside', 'previous', '--seeds', '1'),
   )
 })

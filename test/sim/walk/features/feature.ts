@@ -6,6 +6,8 @@ import type { Judge, Walk } from '../walk.ts'
 export interface Feature {
   /** The share of the seeds that have it. */
   chance: number
+  /** Whether Consul has all that it needs. */
+  isPortable?: boolean
   /** The features that are not drawn if this one is required. */
   excludes?: string[]
   /** Runs before the first agent starts. */

@@ -29,6 +29,7 @@ export const FEATURES: Record<string, Feature> = {
   previous: startingOn('previous', /[24]$/),
   'all-previous': startingOn('previous', /./),
   consul: startingOn('consul', /s3|c[23]/),
+  'all-consul': startingOn('consul', /./),
   neighbour: NEIGHBOUR,
   notifications: NOTIFICATIONS,
   roles: ROLES_FEATURE,

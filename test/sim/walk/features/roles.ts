@@ -25,6 +25,7 @@ const rolesOf = new WeakMap<Walk, Map<Agent, Role>>()
 
 export const ROLES_FEATURE: Feature = {
   chance: 0.3,
+  isPortable: true,
   async begin(walk) {
     rolesOf.set(walk, new Map())
     for (const agent of walk.model.reachable('client')) await assign(walk, agent, 'primary')

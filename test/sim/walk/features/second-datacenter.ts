@@ -6,6 +6,7 @@ import type { Feature } from './feature.ts'
 
 export const SECOND_DATACENTER: Feature = {
   chance: 0.25,
+  isPortable: true,
   prepare({ settings, model, plan }) {
     const joining = (role: Agent['role']) => ({
       primary_datacenter: 'dc1',

@@ -15,6 +15,7 @@ export function aclSettings(
 
 export const DEFAULT_DENY: Feature = {
   chance: 0.4,
+  isPortable: true,
   prepare: (walk) => walk.plan.features.includes('tokens') || walk.settings.push(() => aclSettings(walk)),
 }
 

@@ -10,6 +10,8 @@ import type { Feature } from './feature.ts'
 import { aclSettings } from './security.ts'
 
 const ANONYMOUS_TOKEN = '00000000-0000-0000-0000-000000000002'
+/** As in Consul, an agent may ask a follower for a token, and remembers that it does not exist. */
+const REPLICATION_MS = 500
 const DISCOVERY_RULES = ['node', 'service', 'query'].map((kind) => `${kind}_prefix "" { policy = "read" }`).join('\n')
 
 export interface Token {
@@ -19,6 +21,7 @@ export interface Token {
 
 export const LEAST_PRIVILEGE: Feature = {
   chance: 0.4,
+  isPortable: true,
   prepare(walk) {
     walk.settings.push((agent) => {
       const token = walk.tokens.get(holderOf(agent))
@@ -52,7 +55,9 @@ async function createPolicy(walk: Walk, Rules: string): Promise<{ ID: string }> 
 }
 
 export async function createToken(walk: Walk, grants: object): Promise<Token> {
-  return JSON.parse(String(await walk.insist(walk.server, 'PUT /v1/acl/token', grants)))
+  const body = await walk.insist(walk.server, 'PUT /v1/acl/token', grants)
+  await walk.driver.sleep(REPLICATION_MS)
+  return JSON.parse(String(body))
 }
 
 export function createServiceToken(walk: Walk, ServiceName: string): Promise<Token> {

@@ -75,7 +75,10 @@ function lookUp(walk: Walk, service: string, agent: Agent): void {
         response!.answers!.flatMap((answer) => (answer.type === 'A' ? answer.data : [])),
         askedAt,
       )
-    else if (mustAnswer) walk.fail('no-answer', `DNS at ${agent.id} fails for ${service}: ${code ?? 'timeout'}`)
+    else {
+      answers.record(agent, [])
+      if (mustAnswer) walk.fail('no-answer', `DNS at ${agent.id} fails for ${service}: ${code ?? 'timeout'}`)
+    }
   })
 }
 
@@ -122,7 +125,21 @@ class Answers {
     this.#source = source
   }
 
+  /** For the comparison with another run, in which the agents may have other addresses. */
+  record(at: Agent, addresses: string[]): void {
+    const { model, deadlines, presence } = this.#walk
+    const service = this.#service
+    const reader = at.role === 'client' ? `${this.#source} at ${at.id}` : this.#source
+    const places = model.agents.map(({ id, address }) => [id, address] as const)
+    for (const [name, address] of [...places, ...model.stored.externals])
+      presence.observe(`${service} on ${name}`, reader, {
+        isHealthy: deadlines.healthy.get(keyOf({ service, address }))?.isCertain ?? false,
+        isShown: addresses.includes(address),
+      })
+  }
+
   judge(at: Agent, addresses: string[], askedAt: Instant): void {
+    this.record(at, addresses)
     const walk = this.#walk
     const { deadlines } = walk
     const cutOf = (agent: Agent | undefined) =>

@@ -2,7 +2,7 @@
 import type { Judge, Walk } from '../walk.ts'
 import { judgeCatalog } from './catalog.ts'
 import { monitorDiscovery } from './discovery.ts'
-import { judgeKeys } from './keys.ts'
+import { judgeKeys, recordKeys } from './keys.ts'
 import { judgeMembers, judgeVoters } from './membership.ts'
 import { judgeRegistrations } from './registrations.ts'
 import { monitorSessions, openSessions } from './sessions.ts'
@@ -18,4 +18,4 @@ export const JUDGES: Record<string, Judge> = {
 }
 
 /** They run throughout, also during the steps. */
-export const MONITORS: ((walk: Walk) => void)[] = [monitorDiscovery, monitorSessions]
+export const MONITORS: ((walk: Walk) => void)[] = [monitorDiscovery, monitorSessions, recordKeys]

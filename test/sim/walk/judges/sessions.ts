@@ -1,4 +1,5 @@
 /** A client agent that is neither stopped nor cut off keeps its session, which ends if its node fails for a moment. */
+import type { Agent } from '../model.ts'
 import { ignoreUnanswered } from '../operator.ts'
 import type { Judge, Walk } from '../walk.ts'
 
@@ -16,10 +17,17 @@ export const openSessions: Judge = async (walk) => {
 
 export function monitorSessions(walk: Walk): void {
   const { sessions } = walk.model
+  /** Also has the sessions that a step has excused. */
+  const latest = new Map<Agent, string>()
   walk.repeat(4000, async () => {
     const askedAt = walk.now
     const before = [...sessions]
     const shown = await walk.list<{ ID: string }>(walk.server, '/v1/session/list?consistent').catch(ignoreUnanswered)
+    for (const [agent, { id }] of before) latest.set(agent, id)
+    for (const [agent, id] of shown === undefined ? [] : latest) {
+      const observation = { isHealthy: agent.process !== undefined, isShown: shown!.some(({ ID }) => ID === id) }
+      walk.presence.observe(`the session of ${agent.id}`, 'the leader', observation)
+    }
     if (askedAt < walk.deadlines.restoredAt) return
     for (const [agent, session] of before)
       if (sessions.get(agent) === session && shown?.every(({ ID }) => ID !== session.id))

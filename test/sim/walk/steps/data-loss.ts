@@ -33,6 +33,7 @@ export const DATA_LOSS_STEPS: Steps = {
       for (const id of victims) sketch.stop(id)
       return [...drawOutage(sketch), sketch.pick(['empty', 'empty', 'restored']), how, ...victims]
     },
+    portable: (args) => args.map((word) => (word === 'restored' ? 'empty' : word)),
     take: rebuild,
   },
   'roll-back': { weight: 2, draw: (sketch) => (sketch.isPartitioned ? undefined : drawOutage(sketch)), take: rollBack },

@@ -10,9 +10,12 @@ export const DATA_STEPS: Steps = {
     async take(walk, [id, name]) {
       const agent = await findAgent(walk, id)
       if (!agent?.isReachable) return 'it cannot be reached'
+      const { acknowledged } = walk.model
       const { keys } = walk.model.stored
       const [key, value] = [`walk/${name}`, walk.model.unique('value')]
+      acknowledged.delete(key)
       await walk.insist(agent, `PUT /v1/kv/${key}`, value)
+      acknowledged.set(key, value)
       keys.set(key, [value, ...(keys.get(key) ?? [])])
       walk.deadlines.allow(BOUNDS_MS.write)
       return undefined

@@ -11,6 +11,7 @@ const TIMEOUT_MS = 60_000
 export const RESTART_STEPS: Steps = {
   restart: {
     weight: 8,
+    portable: () => undefined,
     draw: (sketch) => (sketch.chance(0.3) ? [...sketch.running] : [sketch.pick([...sketch.running, 'leader'])]),
     async take(walk, ids) {
       const found = new Set(await Promise.all(ids.map((id) => findAgent(walk, id))))

@@ -47,6 +47,7 @@ export const SERVER_STEPS: Steps = {
       sketch.isPartitioned
         ? undefined
         : [sketch.pause(), sketch.pick(['first', 'last', 'all']), ...sketch.some({ 'new-name': 0.5, twice: 0.3 })],
+    portable: () => undefined,
     take: recover,
   },
   save: { weight: 3, draw: () => [], take: save },

@@ -7,6 +7,8 @@ export interface Step {
   weight: number
   /** Shrinking may drop the arguments from this position on. */
   optionsFrom?: number
+  /** @returns the arguments without what only this version has, or undefined if that is the whole step */
+  portable?(args: string[]): string[] | undefined
   /** Updates the sketch. @returns the step's arguments, or undefined if it does not apply now */
   draw(sketch: Sketch): string[] | undefined
   /**

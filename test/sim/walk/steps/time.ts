@@ -13,6 +13,7 @@ export const TIME_STEPS: Steps = {
   },
   suspend: {
     weight: 2,
+    portable: () => undefined,
     // Gossip forgets departed members after one day and failed ones after three. After seven, a server may not return.
     draw: (sketch) =>
       sketch.taken.includes('suspend') || sketch.isPartitioned ? undefined : [sketch.pick(['0.1', '2', '4'])],

@@ -102,7 +102,7 @@ export class Deployment {
     this.#writeFile()
     const token = this.serviceToken?.SecretID
     return this.isRegistered
-      ? this.#put('service/register', this.#definition(), token)
+      ? this.#put('service/register', this.#definition('AliasService'), token)
       : this.#put(`service/deregister/${SERVICE}`, '', token)
   }
 
@@ -146,13 +146,14 @@ export class Deployment {
   #writeFile(): void {
     if (!this.#isInFile) return
     const token = this.has('registration-token') ? undefined : this.serviceToken?.SecretID
-    this.#agent.file.services = this.isRegistered ? [{ ...this.#definition(), token }] : []
+    this.#agent.file.services = this.isRegistered ? [{ ...this.#definition('alias_service'), token }] : []
   }
 
-  #definition(): object {
+  /** @param aliasKey the one key that the API and the file spell differently */
+  #definition(aliasKey: string): object {
     const status = this.isPassing ? 'passing' : 'critical'
     const probe = this.#probe(SERVICE, this.isPassing)
-    const check = this.has('alias') ? { alias_service: PROCESS } : this.has('ttl') ? { ttl: '1h' } : probe
+    const check = this.has('alias') ? { [aliasKey]: PROCESS } : this.has('ttl') ? { ttl: '1h' } : probe
     const common = { name: SERVICE, port: 5432, check: { ...check, status } }
     if (!this.has('conditional'))
       return { ...common, tags: this.state.tags, enable_tag_override: this.hasTool || this.has('override') }

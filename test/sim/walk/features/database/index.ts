@@ -32,19 +32,27 @@ import { EVENT_MS, Scenario } from './scenario.ts'
 
 const RPC_PORT = 8300
 const EVENTS_PER_STEP = 4
+/** The last needs a cluster that has both kinds of server. */
+const OURS_ONLY = ['strict', 'conditional', 'restart', 'consul-leads']
 
 export const DATABASE: Feature = {
   chance: 0.5,
+  isPortable: true,
   prepare({ settings }) {
     const proconsul = { instance_selection: { [SERVICE]: { strict_tags: [STRICT_TAG] } } }
     settings.push(({ version }) => (version === 'current' ? { proconsul } : {}))
   },
-  steps: { database: { weight: 24, optionsFrom: 2, draw, take } },
+  steps: { database: { weight: 24, optionsFrom: 2, portable, draw, take } },
+}
+
+function portable(args: string[]): string[] {
+  return args.filter((word) => !OURS_ONLY.includes(word))
 }
 
 function draw(sketch: Sketch): string[] | undefined {
   const { clients, features } = sketch
   if (sketch.isPartitioned || clients.length === 0) return undefined
+  if (sketch.isShort && sketch.taken.includes('database')) return undefined
   const hasTokens = features.includes('tokens')
   // Each list is one choice, in which "" stands for the default.
   const choices = [
@@ -104,6 +112,7 @@ async function happen(scenario: Scenario, word: string): Promise<void> {
   if (!Object.hasOwn(EVENTS, word)) return
   const since = walk.now
   walk.note(`  ${word}`)
+  walk.presence.milestone(word)
   if (await EVENTS[word]!(scenario)) await scenario.changed(EVENT_MS, since)
 }
 
@@ -117,6 +126,7 @@ function cutFromServers(walk: Walk, agents: Agent[], port: number | undefined): 
   if (agents.length > 0) driver.cutPartially(addressesOf(agents), addressesOf(model.reachable('server')), port)
   return () => {
     walk.note('  heal')
+    walk.presence.milestone('heal')
     driver.partition([])
     cut.until = deadlines.allow(BOUNDS_MS.rejoin)
     for (const agent of agents) agent.readyAt = cut.until

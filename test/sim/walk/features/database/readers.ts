@@ -27,7 +27,9 @@ export async function readersOf(
   return {
     DNS: () => resolves(at, `${tag && `${tag}.`}${SERVICE}.service.consul`),
     'DNS for SRV': () => resolves(at, `_${SERVICE}._${tag || 'tcp'}.service.consul`, 'SRV'),
-    'DNS for a prepared query': () => resolves(at, `${query}.query.consul`),
+    // As in Consul, the agent's cache never refreshes the result of a prepared query.
+    'DNS for a prepared query': async () =>
+      walk.plan.features.includes('dns-cache') ? undefined : resolves(at, `${query}.query.consul`),
     'a prepared query': async () => {
       const result = await walk
         .read<{ Nodes: unknown[] | null }>(at, `/v1/query/${query}/execute`)

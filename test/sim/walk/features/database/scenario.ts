@@ -5,7 +5,7 @@ import type { Agent } from '../../model.ts'
 import { waitUntil } from '../../settling.ts'
 import type { Walk } from '../../walk.ts'
 import { Deployment } from './deployment.ts'
-import { type Expectation, expectationOf, lostRoles, type Situation } from './expectation.ts'
+import { type Expectation, expectationOf, lostRoles, matches, type Situation } from './expectation.ts'
 import { addDependent, addDependentSession, hasEntries, type Reader, readersOf, removeDependent } from './readers.ts'
 
 const POLL_MS: Millis = 1000
@@ -122,6 +122,10 @@ export class Scenario {
     const isDue = walk.now >= dueAt
     const isShown = await read()
     const what = `the database on ${this.agent.id}${tag && ` with the tag ${tag}`}`
+    const { wanted } = this.situation
+    const mayBeWithdrawn = lostRoles(this.situation).length > 0
+    if (isShown !== undefined)
+      walk.presence.observe(what, name, { isHealthy: matches(wanted, tag), isShown, mayBeWithdrawn })
     if (isDue && isShown === false && expected === 'present') walk.fail('lost-database', `${name} lacks ${what}`)
     if (isDue && isShown === true && expected === 'absent') walk.fail('dead-database', `${name} has ${what}`)
   }

@@ -1,0 +1,121 @@
+/**
+ * Records what the readers of one run were shown, without any of the judges' excuses, and compares two runs of a plan.
+ * The runs drift apart in time, so a moment of one is found in the other by the last milestone before it.
+ */
+import type { Instant, Millis } from '../../../src/base/text/units.ts'
+import { BOUNDS_MS } from './bounds.ts'
+
+/** The other run has kept a thing only if it has done so for this long before and after, since gossip is random. */
+const BEFORE_MS: Millis = 10_000
+const AFTER_MS: Millis = BOUNDS_MS.failure
+/** A longer time between two samples of a reader counts as this much. */
+const SAMPLE_MS_MAX: Millis = 5000
+
+/**
+ * - `kept`, `stale`: it is shown, and is healthy or is not;
+ * - `lost`: it is healthy, and was shown until it went missing. With `withdrawn`, safety needs that;
+ * - `absent`: it is missing otherwise.
+ */
+type Status = 'kept' | 'stale' | 'lost' | 'withdrawn' | 'absent'
+type Sample = [at: Instant, status: Status]
+
+export interface Recording {
+  /** By step: whether it was taken, or was skipped. */
+  taken: boolean[]
+  milestones: { step: number; name: string; at: Instant }[]
+  /** By thing, such as "web on c1", and then by reader. */
+  samples: Record<string, Record<string, Sample[]>>
+}
+
+export interface Observation {
+  isHealthy: boolean
+  isShown: boolean
+  /** Whether safety needs it to be missing, although it is healthy. */
+  mayBeWithdrawn?: boolean
+}
+
+export class Presence {
+  readonly recording: Recording = { taken: [], milestones: [], samples: {} }
+  readonly #now: () => Instant
+
+  constructor(now: () => Instant) {
+    this.#now = now
+  }
+
+  /** Call at a point of the current step that every run of the plan passes. */
+  milestone(kind: string): void {
+    const { taken, milestones } = this.recording
+    const step = taken.length
+    const earlier = milestones.filter((each) => each.step === step && each.name.startsWith(`${kind} #`))
+    milestones.push({ step, name: `${kind} #${earlier.length + 1}`, at: this.#now() })
+  }
+
+  observe(thing: string, reader: string, { isHealthy, isShown, mayBeWithdrawn }: Observation): void {
+    const { samples } = this.recording
+    samples[thing] ??= {}
+    samples[thing][reader] ??= []
+    const earlier = samples[thing][reader]
+    const wasShown = (earlier.at(-1)?.[1] ?? 'absent') !== 'absent'
+    const missing = !isHealthy || !wasShown ? 'absent' : mayBeWithdrawn ? 'withdrawn' : 'lost'
+    const status = isShown ? (isHealthy ? 'kept' : 'stale') : missing
+    // The end of a withdrawal takes time, which the judges bound.
+    const isReturning = status === 'lost' && earlier.at(-1)![1] === 'withdrawn'
+    earlier.push([Math.round(this.#now()), isReturning ? 'absent' : status])
+  }
+}
+
+/** The number of steps that the two runs have in common. After a step that only one has taken, they differ rightly. */
+export function commonSteps(ours: Recording, theirs: Recording): number {
+  const different = ours.taken.findIndex((isTaken, step) => isTaken !== theirs.taken[step])
+  return different < 0 ? ours.taken.length : different
+}
+
+/** @returns by thing, the first moment at which we have lost it and the other run has kept it */
+export function lossesBeside(ours: Recording, theirs: Recording): Map<string, string> {
+  const steps = commonSteps(ours, theirs)
+  const counterpartOf = (at: Instant) => {
+    const own = ours.milestones.findLast((each) => each.at <= at)
+    if (own === undefined || (own.step >= steps && steps < ours.taken.length)) return undefined
+    const other = theirs.milestones.find(({ step, name }) => step === own.step && name === own.name)
+    return other && other.at + at - own.at
+  }
+  const losses = new Map<string, string>()
+  for (const [thing, readers] of Object.entries(ours.samples))
+    for (const [reader, samples] of Object.entries(readers)) {
+      const loss = samples.find(
+        ([at, status]) => status === 'lost' && isKeptAround(theirs.samples[thing]?.[reader], counterpartOf(at)),
+      )
+      if (loss !== undefined && !losses.has(thing))
+        losses.set(thing, `${reader} lacks ${thing} (at ${Math.round(loss[0] / 1000)} s)`)
+    }
+  return losses
+}
+
+function isKeptAround(samples: Sample[] | undefined, at: Instant | undefined): boolean {
+  if (samples === undefined || at === undefined) return false
+  const near = samples.filter(([time]) => time >= at - BEFORE_MS && time <= at + AFTER_MS)
+  const isShown = ([, status]: Sample) => status === 'kept' || status === 'stale'
+  return near.some(([time, status]) => time >= at - SAMPLE_MS_MAX && status === 'kept') && near.every(isShown)
+}
+
+/** @returns for each thing that either run has shown wrongly, the seconds for its worst reader in each */
+export function summaryOf(ours: Recording, theirs: Recording): string[] {
+  return Object.keys(ours.samples).flatMap((thing) => {
+    const parts = (['lost', 'withdrawn', 'stale'] as const).flatMap((status) => {
+      const [own, other] = [ours, theirs].map((run) => secondsIn(status, run.samples[thing] ?? {}))
+      return own || other ? `${status} for ${own} s beside ${other} s` : []
+    })
+    return parts.length > 0 ? `${thing}: ${parts.join(', ')}` : []
+  })
+}
+
+function secondsIn(wanted: Status, readers: Record<string, Sample[]>): number {
+  const totals = Object.values(readers).map((samples) =>
+    samples.reduce(
+      (ms, [at, status], i) =>
+        status === wanted ? ms + Math.min((samples[i + 1]?.[0] ?? at) - at, SAMPLE_MS_MAX) : ms,
+      0,
+    ),
+  )
+  return Math.ceil(Math.max(0, ...totals) / 1000)
+}
