@@ -13,11 +13,12 @@ import type { Caller } from '../../model/rpc.ts'
 import type { Self } from '../../serve/backend.ts'
 import { accessorOf, type ResolveToken } from '../acl/resolved-token.ts'
 import type { Watch } from '../dispatch/live/watch.ts'
-import type { SyncTag } from '../network/gossip/sync-tag.ts'
+import type { UnsyncedTag } from '../network/gossip/unsynced-tag.ts'
 import { ConnectionLost } from '../network/rpc/pool.ts'
 import { watchAlias } from './alias.ts'
 import { followCentral } from './central.ts'
 import { localFiles } from './files.ts'
+import type { UnsyncedRemovals } from './unsynced-removals.ts'
 
 export interface LocalDriverDeps {
   host: Host
@@ -25,7 +26,8 @@ export interface LocalDriverDeps {
   dispatch: Caller
   /** See `OwnName` in agent/network/gossip. */
   ownName: { readonly contested: Promise<void> | undefined }
-  syncTag: SyncTag
+  unsyncedTag: UnsyncedTag
+  unsyncedRemovals: Pick<UnsyncedRemovals, 'record'>
   resolveToken: ResolveToken
   /** Aborted at shutdown, which ends all waits for changes. */
   stopping: AbortSignal
@@ -150,7 +152,8 @@ export class LocalDriver {
       case 'retagged':
         return
       case 'announce':
-        return this.#deps.syncTag.announce(effect.text)
+        void this.#deps.unsyncedRemovals.record(effect.removals)
+        return this.#deps.unsyncedTag.announce(effect.text)
       case 'done':
         return void this.#finishWhenWritten(effect.ticket)
       case 'answer':

@@ -19,8 +19,8 @@ import type { Instant, Millis } from '../../base/text/units.ts'
 import { type BackoffPolicy, backoffMs } from '../../base/time/backoff.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
 import { type HealthCheck, SERF_HEALTH } from '../../model/catalog/health.ts'
-import { markKindOf } from '../../model/catalog/unsynced-check.ts'
-import { SYNC_TAG } from '../../model/cluster/sync-report.ts'
+import { unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
+import { UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
 import type { Command } from '../../model/command.ts'
 import type { MemberEventKind, SerfMember } from '../gossip/roster.ts'
 import { nodeById } from '../store/catalog/catalog.ts'
@@ -39,7 +39,7 @@ import {
   reconcileUnknown,
   type Verdict,
 } from './reconcile.ts'
-import { RecentSyncs, reconcileMarks } from './unsynced.ts'
+import { RecentSyncs, reconcileUnsynced } from './unsynced.ts'
 
 /** A scan repairs what others have written to a member's node. */
 const SCAN_MS: Millis = 60_000
@@ -82,7 +82,7 @@ export type NodesInput =
   | { kind: 'member'; event: MemberEventKind; member: SerfMember }
   /**
    * A commit has changed a node or its serfHealth check, or was a sync of the agent with the node ID `syncedBy`.
-   * With `instance`, it was a sync of that service ID, or the removal of its mark.
+   * With `instance`, it was a sync of that service ID, or the removal of its unsynced check.
    */
   | { kind: 'commit'; name: string; syncedBy?: string; instance?: string | undefined }
   | { kind: 'scanned'; names: readonly string[] }
@@ -108,8 +108,8 @@ interface Entry {
   write: 'none' | 'current' | 'outdated'
   /** Consecutive failed writes. */
   failures: number
-  /** The node is compared again after the write in flight, since its marks and its other rows are written apart. */
-  isMarking?: boolean
+  /** The node is compared again after the write in flight, since its unsynced checks and its other rows are written apart. */
+  needsSecondWrite?: boolean
   /** When a report counts that a recent sync has overtaken. */
   reviewAt?: Instant | undefined
 }
@@ -228,7 +228,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
   #onCommit(name: string, syncedBy: string | undefined, instance: string | undefined): void {
     const members = this.#sources.named(name)
     if (members.length > 0) {
-      const tag = members.find(({ status }) => status === 'alive')?.tags[SYNC_TAG]
+      const tag = members.find(({ status }) => status === 'alive')?.tags[UNSYNCED_TAG]
       if (instance !== undefined) this.#syncs.add(this.#now, name, instance, tag)
       if (instance !== undefined && tag !== undefined && this.#isLeading) this.#schedule(this.#entryOf(name), this.#now)
       const isGone = members.every(({ status }) => status !== 'alive')
@@ -341,7 +341,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
 
   #decide(txn: ReadTxn, entry: Entry): Reconciliation | undefined {
     const { name, state, event, failures } = entry
-    entry.isMarking = false
+    entry.needsSecondWrite = false
     entry.reviewAt = undefined
     if (state.kind === 'unknown')
       return reconcileUnknown(txn, name, this.#verdict(txn, name, state), this.#sources.isPeer, this.#self)
@@ -354,11 +354,16 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     const node = reconcileNode(txn, name, members.map(gossipMember), this.#self, event === 'join' ? name : undefined)
     const alive = members.find(({ status }) => status === 'alive')
     if (alive === undefined) return node
-    const marks = reconcileMarks(txn, alive, { now: this.#now, syncs: this.#syncs, datacenter: this.#self.datacenter })
-    entry.reviewAt = marks.reviewAt
-    // Marks precede the serfHealth of a returning node, unless their write keeps failing.
-    entry.isMarking = marks.write !== undefined || (node?.command !== undefined && alive.tags[SYNC_TAG] !== undefined)
-    return marks.write === undefined || (node?.command && failures > IMMEDIATE_RETRIES) ? node : marks.write
+    const unsynced = reconcileUnsynced(txn, alive, {
+      now: this.#now,
+      syncs: this.#syncs,
+      datacenter: this.#self.datacenter,
+    })
+    entry.reviewAt = unsynced.reviewAt
+    // Unsynced checks precede the serfHealth of a returning node, unless their write keeps failing.
+    entry.needsSecondWrite =
+      unsynced.write !== undefined || (node?.command !== undefined && alive.tags[UNSYNCED_TAG] !== undefined)
+    return unsynced.write === undefined || (node?.command && failures > IMMEDIATE_RETRIES) ? node : unsynced.write
   }
 
   /**
@@ -381,7 +386,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     if (!this.#isLeading) {
       if (entry.state.kind !== 'unknown') this.#forget(entry)
     } else if (isOutdated) this.#compare(entry)
-    else if (failure === undefined && entry.isMarking) this.#due.set(entry, this.#now)
+    else if (failure === undefined && entry.needsSecondWrite) this.#due.set(entry, this.#now)
     else if (failure === undefined) this.#settle(entry)
     else this.#retry(entry, failure)
   }
@@ -447,9 +452,9 @@ export function changedNodes({ command, changes }: Commit): NodesInput[] {
   if (command?.type === 'Register' && isAgentSync(command.body)) {
     const { Node, ID, Service, Checks } = command.body
     inputs.push({ kind: 'commit', name: Node, syncedBy: ID, instance: Service?.ID ?? Checks?.[0]?.ServiceID })
-  } else if (command?.type === 'Deregister' && markKindOf(command.body.CheckID ?? '') !== undefined) {
-    const mark = changes.find(({ table }) => table === 'checks')?.before as HealthCheck | undefined
-    inputs.push({ kind: 'commit', name: command.body.Node, instance: mark?.ServiceID })
+  } else if (command?.type === 'Deregister' && unsyncedKindOf(command.body.CheckID ?? '') !== undefined) {
+    const removed = changes.find(({ table }) => table === 'checks')?.before as HealthCheck | undefined
+    inputs.push({ kind: 'commit', name: command.body.Node, instance: removed?.ServiceID })
   }
   for (const { table, before, after } of changes) {
     if (table !== 'nodes' && table !== 'checks') continue

@@ -1,0 +1,213 @@
+/**
+ * Decides when this agent gossips an unsynced report, whose content comes from unsynced-assessor.ts. It judges only by
+ * the runs of anti-entropy.
+ *
+ * | state | since | the tag |
+ * |---|---|---|
+ * | `starting` | the start | stays as it was at the start |
+ * | `synced` | a run ended, and left nothing unwritten that takes an instance out | is absent |
+ * | `silent` | the servers stopped responding to a run | is a report |
+ * | `rejected` | a run ended, but the servers did not accept such a write | is a report |
+ */
+import type { Random } from '../../base/random.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
+import { encodeUnsyncedReport } from '../../model/cluster/unsynced-report.ts'
+import type { Answers } from './answers.ts'
+import { earliest } from './checks.ts'
+import type { LocalContext, UnsyncedChannel, UnsyncedRemoval } from './messages.ts'
+import type { Ids, LocalState } from './state.ts'
+import { registrationToken } from './tokens.ts'
+import { UnsyncedAssessor } from './unsynced-assessor.ts'
+
+/** The instances are assessed at most this often. */
+const REVIEW_MS: Millis = 1_000
+/** A report without a failing instance waits for this long, which outlasts an election. */
+const IDLE_MS: Millis = 12_000
+/** It only informs operators, and so many members that cannot sync make the point. */
+const IDLE_MEMBERS_MAX = 16
+/** From this number of reporting members on, all agents share the rate below. */
+const CROWD_MEMBERS = 64
+/** Two broadcasts a second. Gossip among 10,000 members carries about three. */
+const BROADCAST_MS: Millis = 500
+/** The random delays of all agents let ten times as many report in each such period as in the one before. */
+const DECADE_MS = { urgent: 1_000, idle: 5_000 }
+
+interface Pending {
+  text: string
+  kind: keyof typeof DECADE_MS
+  since: Instant
+  /** In [0, 1). */
+  draw: number
+}
+
+type Deps = LocalContext & { state: LocalState; answers: Pick<Answers, 'outageAt'> }
+
+export class UnsyncedReporter {
+  readonly assessor: UnsyncedAssessor
+  readonly #deps: Deps
+  readonly #random: Random
+  #phase: 'starting' | 'synced' | 'silent' | 'rejected' = 'starting'
+  #announced: string | undefined
+  #announcedAt: Instant = Number.NEGATIVE_INFINITY
+  #pending: Pending | undefined
+  /** The local state at the last review. */
+  #reviewed = ''
+  #reviewAt: Instant = 0
+  /** As of the last review. */
+  #failing = new Set<string>()
+  /** The IDs of the instances that may have got an unsynced check since the agent last removed theirs. */
+  #suspects: Set<string> | 'all'
+
+  constructor(deps: Deps, random: Random) {
+    this.#deps = deps
+    this.#random = random
+    this.assessor = new UnsyncedAssessor(deps.state)
+    this.#announced = deps.settings.unsyncedTag?.initial
+    this.#suspects = this.#announced === undefined ? new Set() : 'all'
+  }
+
+  get cannotSync(): boolean {
+    return this.#phase === 'silent' || this.#phase === 'rejected'
+  }
+
+  /** Whether the next run must be full, to remove the unsynced checks that the leader may have added. */
+  get needsFullSync(): boolean {
+    return this.#phase !== 'rejected' && this.#announced !== undefined
+  }
+
+  /**
+   * The instances whose unsynced checks a full run removes after its writes. The leader does so too, unless it is
+   * Consul or an earlier version.
+   * @param found those for which the run has read such a check
+   * @param isHidden whether ACLs may have hidden an instance and its checks from the run
+   * @param unwritten what the servers have not accepted
+   */
+  instancesToClear(found: Iterable<string>, isHidden: (id: string) => boolean, unwritten: Ids): string[] {
+    const { state } = this.#deps
+    const suspects = [...(this.#suspects === 'all' ? state.services.keys() : this.#suspects)]
+    this.#suspects = new Set(suspects.filter((id) => state.service(id) !== undefined && isHidden(id)))
+    const candidates = [...new Set([...found, ...this.#suspects])]
+    if (candidates.length === 0) return []
+    const { failing, doubtful } = this.assessor.assess()
+    const mustStayOut = (id: string) => failing.has(id) || (doubtful.has(id) && this.#isAmong(unwritten, id))
+    return failing.has('') ? [] : candidates.filter((id) => !mustStayOut(id))
+  }
+
+  /** Call when the instance is known to have no unsynced check. */
+  cleared(id: string): void {
+    if (this.#suspects !== 'all') this.#suspects.delete(id)
+  }
+
+  /** Call when a run has written all that the servers accept. */
+  runSucceeded(): void {
+    const { state, log } = this.#deps
+    this.assessor.confirmed()
+    if (this.#needsReportOfRejected()) {
+      this.#enter('rejected')
+      return
+    }
+    // What has changed during the run stays in the report, until the next run has written it.
+    if (this.cannotSync && state.touched && this.assessor.assess().failing.size > 0) return
+    if (this.#announced !== undefined && this.cannotSync) log('info', 'Agent can sync again', {}, 'anti_entropy')
+    this.#phase = 'synced'
+    this.#pending = undefined
+    // Never delayed: a new leader would act on the outdated report.
+    if (this.#announced !== undefined) this.#announce(undefined)
+  }
+
+  /** Call after every input. */
+  tick(now: Instant): void {
+    const { answers, settings } = this.#deps
+    if (settings.unsyncedTag === undefined) return
+    if (this.#phase !== 'silent' && now >= (answers.outageAt() ?? Number.POSITIVE_INFINITY)) this.#enter('silent')
+    if (!this.cannotSync || now < this.#reviewAt) return
+    const version = this.#version()
+    if (version === this.#reviewed && this.#pending === undefined) return
+    if (version !== this.#reviewed) this.#review(now, settings.unsyncedTag)
+    this.#reviewed = version
+    this.#reviewAt = now + REVIEW_MS
+    if (this.#pending === undefined) return
+    const dueAt = this.#dueAt(this.#pending, settings.unsyncedTag)
+    if (dueAt === null) {
+      // If the others recover, the agents that have waited must not all report at once.
+      this.#pending.since = now
+      this.#reviewAt = now + IDLE_MS
+    } else if (now < dueAt) this.#reviewAt = Math.min(this.#reviewAt, dueAt)
+    else this.#report(now, this.#pending.text)
+  }
+
+  wakeAt(): Instant | null {
+    const { answers, settings } = this.#deps
+    if (settings.unsyncedTag === undefined) return null
+    const hasWork = this.cannotSync && (this.#pending !== undefined || this.#version() !== this.#reviewed)
+    return earliest(hasWork ? this.#reviewAt : null, this.#phase === 'silent' ? null : answers.outageAt())
+  }
+
+  /** Doubt begins no report. But the end of one would remove the checks that keep a dead instance out. */
+  #needsReportOfRejected(): boolean {
+    const { rejected } = this.#deps.state
+    if (rejected.services.size + rejected.checks.size === 0) return false
+    const { failing, doubtful } = this.assessor.assess()
+    return [...failing, ...(this.#announced === undefined ? [] : doubtful)].some((id) => this.#isAmong(rejected, id))
+  }
+
+  /** Whether these entries include the instance or one of its checks. */
+  #isAmong({ services, checks }: Ids, id: string): boolean {
+    return services.has(id) || [...this.#deps.state.checksOf(id)].some((each) => checks.has(each))
+  }
+
+  #enter(phase: 'silent' | 'rejected'): void {
+    this.#phase = phase
+    this.#reviewed = ''
+  }
+
+  /** Changes whenever an assessment might. */
+  #version(): string {
+    const { changes, restoredChecks } = this.#deps.state
+    return `${changes} ${restoredChecks.size}`
+  }
+
+  #review(now: Instant, channel: UnsyncedChannel): void {
+    const assessment = this.assessor.assess()
+    const text = encodeUnsyncedReport(assessment, channel.room())
+    const kind = assessment.failing.size > 0 || this.#announced !== undefined ? 'urgent' : 'idle'
+    this.#failing = assessment.failing
+    if (text === this.#announced) this.#pending = undefined
+    else if (this.#pending?.kind === kind) this.#pending.text = text
+    else this.#pending = { text, kind, since: now, draw: this.#random.float() }
+  }
+
+  /** When all servers are down, every agent gets here. The few that draw a short delay then hold the others back. */
+  #dueAt({ kind, since, draw }: Pending, channel: UnsyncedChannel): Instant | null {
+    const { alive, unsynced } = channel.members()
+    if (kind === 'idle' && unsynced >= IDLE_MEMBERS_MAX) return null
+    const delayMs =
+      unsynced >= CROWD_MEMBERS ? draw * alive * BROADCAST_MS : DECADE_MS[kind] * Math.log10(1 + draw * alive)
+    return Math.max(since + delayMs + (kind === 'idle' ? IDLE_MS : 0), this.#announcedAt + unsynced * BROADCAST_MS)
+  }
+
+  #report(now: Instant, text: string): void {
+    const instances = [...this.#failing].slice(0, 10).join(' ')
+    const message = 'Agent cannot sync with the catalog, and reports its failing instances by gossip'
+    this.#deps.log('warn', message, { instances }, 'anti_entropy')
+    this.#suspects = 'all'
+    this.#announcedAt = now
+    this.#pending = undefined
+    this.#announce(text)
+  }
+
+  #announce(text: string | undefined): void {
+    this.#announced = text
+    this.#deps.emit({ kind: 'announce', text, removals: text === undefined ? [] : this.#removals() })
+  }
+
+  #removals(): UnsyncedRemoval[] {
+    const { state, settings } = this.#deps
+    return [...this.#failing].flatMap((id) => {
+      const entry = state.services.get(id)
+      if (!entry?.deleted || entry.service === null) return []
+      const name = state.listed.serviceName(id) ?? entry.service.Service
+      return { id, name, token: registrationToken(entry, settings.tokens) }
+    })
+  }
+}
