@@ -69,4 +69,11 @@ export const REGRESSIONS = {
   'client agents follow two recoveries from one backup': 'servers=1 clients=1: recover-servers 3 all twice',
   'an agent that is cut off from five servers stays alive while one other agent reaches it':
     'seed=2 servers=5 clients=2 database: database c1 links fail recover demote promote',
+  'a failing node check that no token may register takes no service out':
+    'servers=1 tokens database: database c1 none no-check-token node-fails',
+  'an agent without a token removes its unsynced check under a leader that ignores reports':
+    'servers=1 tokens database: database c1 port no-agent-token fail consul-leads',
+  'a role that a tool sets through the catalog during a cut stays':
+    'servers=1 database: database c1 port as-replica tool without-flag promote sync',
+  'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }

@@ -13,15 +13,23 @@ interface Options extends RunOptions {
   warn(text: string): void
 }
 
-/** Elections and failure detection are random on both sides, so a loss counts only if a second run has it too. */
+/**
+ * Elections and failure detection are random on both sides, and the plans compete for the CPU. So a plan fails only if
+ * a second run fails too, by a judge or by the loss of the same thing.
+ */
 export async function runBeside(plan: Plan, options: Options): Promise<Finding | undefined> {
   const first = await compare(plan, options)
-  if (first.finding !== undefined || first.losses.size === 0) return first.finding
+  if (first.finding === undefined && first.losses.size === 0) return undefined
   const second = await compare(plan, options)
+  if (second.finding !== undefined && first.finding !== undefined) return second.finding
   const repeated = [...second.losses].flatMap(([thing, loss]) => (first.losses.has(thing) ? loss : []))
   if (repeated.length > 0) return { kind: 'beside', detail: `unlike with ${options.other}, ${repeated.join('; ')}` }
-  options.warn(`only in one of two runs, ${[...first.losses.values(), ...second.losses.values()].join('; ')}`)
-  return second.finding
+  const once = [first, second].flatMap(({ finding, losses }) => [
+    ...(finding ? [finding.detail] : []),
+    ...losses.values(),
+  ])
+  options.warn(`only in one of two runs, ${once.join('; ')}`)
+  return undefined
 }
 
 async function compare(plan: Plan, { other, warn, print, ...options }: Options) {

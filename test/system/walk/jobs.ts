@@ -12,19 +12,23 @@ import type { Result } from './processes.ts'
 export interface Job extends Omit<RunOptions, 'print'> {
   plan: Plan
   hasTrace: boolean
-  resultFile: string
+  /** For the run's files. The child writes its result there. */
+  folder: string
 }
 
 export async function runInChild(plan: Plan, { print, ...options }: RunOptions): Promise<Result> {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-job-'))
-  const job: Job = { ...options, plan, hasTrace: print !== undefined, resultFile: join(folder, 'result.json') }
+  const job: Job = { ...options, plan, hasTrace: print !== undefined, folder }
   try {
     const args = ['--conditions=proconsul-source', join(import.meta.dirname, 'child.ts'), JSON.stringify(job)]
-    const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] })
+    const child = spawn(process.execPath, args, {
+      stdio: ['pipe', 'pipe', 'inherit'],
+      env: { ...process.env, TMPDIR: folder },
+    })
     createInterface({ input: child.stdout }).on('line', (line) => print?.(line))
     const [code, signal] = await once(child, 'close')
     if (code !== 0) throw new Error(`the process that runs the plan has exited with ${code ?? signal}`)
-    return JSON.parse(readFileSync(job.resultFile, 'utf8'))
+    return JSON.parse(readFileSync(join(folder, 'result.json'), 'utf8'))
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }

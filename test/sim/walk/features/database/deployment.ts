@@ -62,7 +62,8 @@ export class Deployment {
 
   get state(): State {
     const isHealthy = this.isRegistered && this.isPassing && !this.isInMaintenance && !this.#agent.isOutOfService
-    return { isHealthy, tags: [this.version, ...(this.isPrimary ? [this.role] : [])] }
+    const ofReplica = this.has('conditional') ? [] : ['replica']
+    return { isHealthy, tags: [this.version, ...(this.isPrimary ? [this.role] : ofReplica)] }
   }
 
   get #hasTokens(): boolean {
