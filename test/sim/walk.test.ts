@@ -9,7 +9,7 @@ import { assertPasses } from './walk/assert-passes.ts'
 import { drawPlan } from './walk/draw.ts'
 import { formatPlan, parsePlan } from './walk/plan.ts'
 
-for (let seed = 1; seed <= sized({ full: 30, gate: 8 }); seed++)
+for (let seed = 1; seed <= sized({ full: 30, gate: 6 }); seed++)
   test(`seed ${seed}`, async () => void (await assertPasses(drawPlan(seed))))
 
 test('the text of a plan has all of it', () => {

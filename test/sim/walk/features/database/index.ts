@@ -42,7 +42,7 @@ export const DATABASE: Feature = {
     const proconsul = { instance_selection: { [SERVICE]: { strict_tags: [STRICT_TAG] } } }
     settings.push(({ version }) => (version === 'current' ? { proconsul } : {}))
   },
-  steps: { database: { weight: 24, optionsFrom: 2, portable, draw, take } },
+  steps: { database: { weight: 16, optionsFrom: 2, portable, draw, take } },
 }
 
 function portable(args: string[]): string[] {
