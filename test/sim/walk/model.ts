@@ -39,8 +39,8 @@ export class Agent {
   readonly wanReservations: Agent['reservations'] = []
   /** From this time on, it must be a working member. */
   readyAt: Instant = 0
-  /** The last partition that has cut it off from the majority. `until` includes the time to rejoin. */
-  cut: { since: Instant; until: Instant } | undefined
+  /** The last partition that has cut it off from the majority. `until` includes the time to rejoin. Gossip crosses a partial one. */
+  cut: { since: Instant; until: Instant; isPartial?: boolean } | undefined
 
   constructor(id: string, address: string) {
     this.id = id

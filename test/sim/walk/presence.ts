@@ -8,8 +8,9 @@ import { BOUNDS_MS } from './bounds.ts'
 /** The other run has kept a thing only if it has done so for this long before and after, since gossip is random. */
 const BEFORE_MS: Millis = 10_000
 const AFTER_MS: Millis = BOUNDS_MS.failure
-/** A longer time between two samples of a reader counts as this much. */
+/** A reader that gets answers takes a sample at least this often. */
 const SAMPLE_MS_MAX: Millis = 5000
+const LAGGING_READERS = /watch|blocking|cached/
 
 /**
  * - `kept`, `stale`: it is shown, and is healthy or is not;
@@ -83,7 +84,7 @@ export function lossesBeside(ours: Recording, theirs: Recording): Map<string, st
   for (const [thing, readers] of Object.entries(ours.samples))
     for (const [reader, samples] of Object.entries(readers)) {
       const loss = samples.find(
-        ([at, status]) => status === 'lost' && isKeptAround(theirs.samples[thing]?.[reader], counterpartOf(at)),
+        ([at, status]) => status === 'lost' && keeps(theirs.samples[thing] ?? {}, reader, counterpartOf(at)),
       )
       if (loss !== undefined && !losses.has(thing))
         losses.set(thing, `${reader} lacks ${thing} (at ${Math.round(loss[0] / 1000)} s)`)
@@ -91,11 +92,19 @@ export function lossesBeside(ours: Recording, theirs: Recording): Map<string, st
   return losses
 }
 
-function isKeptAround(samples: Sample[] | undefined, at: Instant | undefined): boolean {
-  if (samples === undefined || at === undefined) return false
+/** A watch or a cache that no other reader confirms has only missed the loss, as after a restore. */
+function keeps(readers: Record<string, Sample[]>, reader: string, at: Instant | undefined): boolean {
+  const isKeptBy = (name: string) => at !== undefined && isKeptAround(readers[name] ?? [], at)
+  return isKeptBy(reader) && Object.keys(readers).some((name) => !LAGGING_READERS.test(name) && isKeptBy(name))
+}
+
+/** Without an answer just before and just after that moment, nothing shows that it was there. */
+function isKeptAround(samples: Sample[], at: Instant): boolean {
   const near = samples.filter(([time]) => time >= at - BEFORE_MS && time <= at + AFTER_MS)
   const isShown = ([, status]: Sample) => status === 'kept' || status === 'stale'
-  return near.some(([time, status]) => time >= at - SAMPLE_MS_MAX && status === 'kept') && near.every(isShown)
+  const hasSampleFrom = (start: Instant) =>
+    near.some(([time, status]) => status === 'kept' && time >= start && time <= start + SAMPLE_MS_MAX)
+  return near.every(isShown) && hasSampleFrom(at - SAMPLE_MS_MAX) && hasSampleFrom(at)
 }
 
 /** @returns for each thing that either run has shown wrongly, the seconds for its worst reader in each */

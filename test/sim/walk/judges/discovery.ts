@@ -130,11 +130,15 @@ class Answers {
     const { model, deadlines, presence } = this.#walk
     const service = this.#service
     const reader = at.role === 'client' ? `${this.#source} at ${at.id}` : this.#source
+    // An agent in a partition leaves out the instances that its applications cannot reach, if others remain.
+    const isIsolated = at.cut !== undefined && !at.cut.isPartial && this.#walk.now < at.cut.until
     const places = model.agents.map(({ id, address }) => [id, address] as const)
     for (const [name, address] of [...places, ...model.stored.externals])
       presence.observe(`${service} on ${name}`, reader, {
         isHealthy: deadlines.healthy.get(keyOf({ service, address }))?.isCertain ?? false,
         isShown: addresses.includes(address),
+        mayBeWithdrawn:
+          isIsolated && addresses.length > 0 && model.agents.find(({ id }) => id === name)?.cut !== at.cut,
       })
   }
 

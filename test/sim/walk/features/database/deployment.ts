@@ -19,6 +19,7 @@ export class Deployment {
   readonly role: string
   isRegistered = true
   isPassing = true
+  isNodeCheckPassing = true
   isInMaintenance = false
   isPrimary: boolean
   version = 'v1'
@@ -61,7 +62,9 @@ export class Deployment {
   }
 
   get state(): State {
-    const isHealthy = this.isRegistered && this.isPassing && !this.isInMaintenance && !this.#agent.isOutOfService
+    // A local alias also follows a check of the node that the catalog lacks.
+    const isPassing = this.isPassing && (this.isNodeCheckPassing || !this.has('alias'))
+    const isHealthy = this.isRegistered && isPassing && !this.isInMaintenance && !this.#agent.isOutOfService
     const ofReplica = this.has('conditional') ? [] : ['replica']
     return { isHealthy, tags: [this.version, ...(this.isPrimary ? [this.role] : ofReplica)] }
   }
@@ -118,6 +121,7 @@ export class Deployment {
   }
 
   setNodeCheck(isPassing: boolean): void {
+    this.isNodeCheckPassing = isPassing
     this.#probe(NODE_CHECK, isPassing)
   }
 

@@ -19,7 +19,9 @@ export const EVENTS: Record<string, Event> = {
   demote: (scenario) => retag(scenario, { isPrimary: false }),
   promote: (scenario) => retag(scenario, { isPrimary: true }),
   upgrade: (scenario) => retag(scenario, { version: scenario.deployment.version === 'v1' ? 'v2' : 'v1' }),
-  maintenance: (scenario) =>
+  // As in Consul, the token of this request would also register an instance whose own token is too narrow.
+  maintenance: async (scenario) =>
+    !scenario.deployment.isDenied &&
     change(scenario, { isInMaintenance: !scenario.deployment.isInMaintenance }, (it) => it.applyMaintenance()),
   deregister: async (scenario) =>
     canRegister(scenario) && change(scenario, { isRegistered: false }, (it) => it.register()),
@@ -74,7 +76,7 @@ async function retag(scenario: Scenario, fields: Fields): Promise<boolean> {
 
 async function setNodeCheck(scenario: Scenario, isPassing: boolean): Promise<boolean> {
   const { walk, agent, deployment } = scenario
-  if (!deployment.hasNodeCheck) return false
+  if (!deployment.hasNodeCheck || deployment.isNodeCheckPassing === isPassing) return false
   deployment.setNodeCheck(isPassing)
   agent.hasFailingCheck = !isPassing && !deployment.isNodeCheckDenied
   scenario.hasNodeFailed ||= agent.hasFailingCheck

@@ -66,16 +66,24 @@ function draw(sketch: Sketch): string[] | undefined {
   ]
   const options = choices.map((words) => sketch.pick(words)).filter(Boolean)
   const has = (part: string) => options.some((word) => word.includes(part))
-  if (has('tool') && sketch.chance(0.5)) options.push('without-flag')
-  const events = [
-    ...['fail', 'fail', 'recover', 'upgrade', 'upgrade', 'maintenance', 'deregister', 'sync', 'sync'],
-    ...['restart', 'reboot', 'elect', 'consul-leads', 'consul-leads'],
-    ...(has('as-replica') ? ['promote', 'promote', 'demote'] : ['demote', 'demote', 'promote']),
-    ...(has('check') ? ['node-fails', 'node-fails', 'node-fails', 'node-recovers'] : []),
-    ...(hasTokens ? ['revoke', 'revoke-agent'] : []),
+  if (has('tool') && sketch.chance(0.7)) options.push('without-flag')
+  const changeOfRole = has('as-replica') ? 'promote' : 'demote'
+  // An option matters only with certain events, so those are drawn more often.
+  const related = [
+    ...['fail', 'upgrade', changeOfRole],
+    ...(has('tool') ? [changeOfRole, changeOfRole, 'sync', 'sync'] : []),
+    ...(has('check') ? ['node-fails', 'node-fails', 'node-fails'] : []),
   ]
+  const any = [
+    ...['fail', 'recover', 'recover', 'demote', 'promote', 'maintenance', 'deregister', 'sync'],
+    ...['restart', 'reboot', 'elect', 'consul-leads'],
+    ...(has('check') ? ['node-recovers'] : []),
+    ...(hasTokens ? ['revoke', 'revoke', 'revoke-agent'] : []),
+  ]
+  const events = Array.from({ length: EVENTS_PER_STEP }, (_, at) => sketch.pick(at % 2 === 0 ? related : any))
+  if (sketch.chance(0.3)) events.push('consul-leads')
   const cut = sketch.pick(['none', 'port', 'port', ...(clients.length > 1 ? ['links', 'all'] : [])])
-  return [sketch.pick(clients), cut, ...options, ...Array.from({ length: EVENTS_PER_STEP }, () => sketch.pick(events))]
+  return [sketch.pick(clients), cut, ...options, ...events]
 }
 
 async function take(walk: Walk, [id, cut, ...words]: string[]): Promise<string | undefined> {
@@ -99,7 +107,7 @@ async function take(walk: Walk, [id, cut, ...words]: string[]): Promise<string |
   // A machine that reboots behind such a cut reaches none of its join addresses.
   for (const word of words) if (word !== 'reboot' || cut !== 'links') await happen(scenario, word)
   if (cutOff.length > 0) await scenario.changed(heal())
-  if (agent.hasFailingCheck) await happen(scenario, 'node-recovers')
+  await happen(scenario, 'node-recovers')
   if (scenario.deployment.isInMaintenance) await happen(scenario, 'maintenance')
   await happen(scenario, 'recover')
   driver.ignoreReports?.(false)
@@ -119,7 +127,7 @@ async function happen(scenario: Scenario, word: string): Promise<void> {
 /** @returns the function that heals the cut, and returns the time that the agents then have to sync */
 function cutFromServers(walk: Walk, agents: Agent[], port: number | undefined): () => number {
   const { model, deadlines, driver } = walk
-  const cut = { since: walk.now, until: Number.POSITIVE_INFINITY }
+  const cut = { since: walk.now, until: Number.POSITIVE_INFINITY, isPartial: true }
   const addressesOf = (some: Agent[]) => some.map(({ address }) => address)
   // That excuses the answers of these agents. Their sessions must stay.
   for (const agent of agents) agent.cut = cut
