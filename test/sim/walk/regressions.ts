@@ -71,9 +71,11 @@ export const REGRESSIONS = {
     'seed=2 servers=5 clients=2 database: database c1 links fail recover demote promote',
   'a failing node check that no token may register takes no service out':
     'servers=1 tokens database: database c1 none no-check-token node-fails',
-  'an agent without a token removes its unsynced check under a leader that ignores reports':
-    'servers=1 tokens database: database c1 port no-agent-token fail consul-leads',
-  'a role that a tool sets through the catalog during a cut stays':
-    'servers=1 database: database c1 port as-replica tool without-flag promote sync',
+  'an agent that cannot sync does not report a node check that the catalog lacks':
+    'servers=1 tokens database: database c2 port deleted-check-token node-fails',
+  'an agent whose token is too narrow removes its unsynced check under a leader that ignores reports':
+    'servers=1 tokens database: database c1 all narrow-agent-token demote consul-leads',
+  'the tags that a tool sets through the catalog during a cut stay':
+    'servers=1 database: database c1 links txn-tool without-flag demote sync',
   'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }
