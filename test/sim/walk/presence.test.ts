@@ -34,6 +34,7 @@ const CASES: [title: string, ours: string, theirs: string, isLoss: boolean][] = 
   ['the other run is later', '|++-++++++', '++++++++++|++-++++++', false],
   ['the other run gives no answer', '|+++-+++++', '|+?????+++', false],
   ['it has yet to return after its failure', '|+x--+++++', '|+++++++++', false],
+  ['it does not return after its failure', '|+x--------', '|++++++++++++', true],
   ['safety needs its withdrawal', '|+ww-+++++', '|+++++++++', false],
 ]
 

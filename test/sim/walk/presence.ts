@@ -14,7 +14,7 @@ const LAGGING_READERS = /watch|blocking|cached/
 
 /**
  * - `kept`, `stale`: it is shown, and is healthy or is not;
- * - `lost`: it is healthy, and was shown until it went missing. With `withdrawn`, safety needs that;
+ * - `lost`: it is healthy, and has gone missing or has not returned in time. With `withdrawn`, safety needs that;
  * - `absent`: it is missing otherwise.
  */
 type Status = 'kept' | 'stale' | 'lost' | 'withdrawn' | 'absent'
@@ -37,6 +37,8 @@ export interface Observation {
 
 export class Presence {
   readonly recording: Recording = { taken: [], milestones: [], samples: {} }
+  /** By reader's samples, once it has been shown the thing: from this time on, that is lost if it is missing. */
+  readonly #dueAt = new Map<Sample[], Instant>()
   readonly #now: () => Instant
 
   constructor(now: () => Instant) {
@@ -56,12 +58,18 @@ export class Presence {
     samples[thing] ??= {}
     samples[thing][reader] ??= []
     const earlier = samples[thing][reader]
-    const wasShown = (earlier.at(-1)?.[1] ?? 'absent') !== 'absent'
-    const missing = !isHealthy || !wasShown ? 'absent' : mayBeWithdrawn ? 'withdrawn' : 'lost'
-    const status = isShown ? (isHealthy ? 'kept' : 'stale') : missing
-    // The end of a withdrawal takes time, which the judges bound.
-    const isReturning = status === 'lost' && earlier.at(-1)![1] === 'withdrawn'
-    earlier.push([Math.round(this.#now()), isReturning ? 'absent' : status])
+    const now = this.#now()
+    if (isShown) this.#dueAt.set(earlier, now)
+    else if (mayBeWithdrawn) this.#postpone(earlier, BOUNDS_MS.rejoin)
+    else if (!isHealthy) this.#postpone(earlier, BOUNDS_MS.start)
+    const isDue = now >= (this.#dueAt.get(earlier) ?? Number.POSITIVE_INFINITY)
+    const missing = !isHealthy ? 'absent' : mayBeWithdrawn ? 'withdrawn' : isDue ? 'lost' : 'absent'
+    earlier.push([Math.round(now), isShown ? (isHealthy ? 'kept' : 'stale') : missing])
+  }
+
+  #postpone(samples: Sample[], boundMs: Millis): void {
+    const dueAt = this.#dueAt.get(samples)
+    if (dueAt !== undefined) this.#dueAt.set(samples, Math.max(dueAt, this.#now() + boundMs))
   }
 }
 

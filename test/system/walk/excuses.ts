@@ -29,11 +29,11 @@ export const EXCUSES = {
   'client agents that boot before their servers, beside a stray one':
     'clients=1 bootstrap=s1 join=s1: put c1 a; stray-server 10 power-cut 10',
   'the answers of an agent that cannot sync, and its instance that fails and recovers':
-    'servers=1 database: database c1 port fail recover',
+    'servers=1 database: database c1 port fail recover sync',
   'an instance that loses its role while its agent cannot sync': 'servers=1 database: database c1 port demote promote',
   'an instance whose agent reboots while it cannot sync': 'servers=1 database: database c1 port reboot sync',
   'an instance that recovers after its token was deleted':
-    'servers=1 tokens database: database c1 none revoke fail recover',
+    'servers=1 tokens database: database c1 none revoke fail recover sync',
   'an instance that recovers after the token of its agent was deleted':
-    'servers=1 tokens database: database c1 none revoke-agent fail recover',
+    'servers=1 tokens database: database c1 none revoke-agent fail recover sync',
 }

@@ -122,8 +122,8 @@ export class Scenario {
     const isDue = walk.now >= dueAt
     const isShown = await read()
     const what = `the database on ${this.agent.id}${tag && ` with the tag ${tag}`}`
-    const { wanted } = this.situation
-    const mayBeWithdrawn = lostRoles(this.situation).length > 0
+    const { wanted, wasWithdrawn } = this.situation
+    const mayBeWithdrawn = lostRoles(this.situation).length > 0 || (this.isRevoked && wasWithdrawn)
     if (isShown !== undefined)
       walk.presence.observe(what, name, { isHealthy: matches(wanted, tag), isShown, mayBeWithdrawn })
     if (isDue && isShown === false && expected === 'present') walk.fail('lost-database', `${name} lacks ${what}`)
