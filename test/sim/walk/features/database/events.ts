@@ -79,6 +79,8 @@ async function setNodeCheck(scenario: Scenario, isPassing: boolean): Promise<boo
   if (!deployment.hasNodeCheck || deployment.isNodeCheckPassing === isPassing) return false
   deployment.setNodeCheck(isPassing)
   agent.hasFailingCheck = !isPassing && !deployment.isNodeCheckDenied
+  // A report ignores a node check that the catalog lacks, also where a local alias follows it.
+  if (deployment.isNodeCheckDenied && deployment.has('alias')) scenario.situation.hasReports = false
   scenario.hasNodeFailed ||= agent.hasFailingCheck
   walk.deadlines.changed(EVENT_MS)
   return true
