@@ -77,5 +77,7 @@ export const REGRESSIONS = {
     'servers=1 tokens database: database c1 all narrow-agent-token demote consul-leads',
   'the tags that a tool sets through the catalog during a cut stay':
     'servers=1 database: database c1 links txn-tool without-flag demote sync',
+  'an agent without a token syncs although it was faster than the leader to learn of its return':
+    'seed=4 clients=1 join=s1 tokens database: kill s1; start s1; wait 40; database c1 none no-agent-token',
   'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }
