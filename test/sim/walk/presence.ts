@@ -85,8 +85,13 @@ export function lossesBeside(ours: Recording, theirs: Recording): Map<string, st
   const counterpartOf = (at: Instant) => {
     const own = ours.milestones.findLast((each) => each.at <= at)
     if (own === undefined || (own.step >= steps && steps < ours.taken.length)) return undefined
-    const other = theirs.milestones.find(({ step, name }) => step === own.step && name === own.name)
-    return other && other.at + at - own.at
+    const index = theirs.milestones.findIndex(({ step, name }) => step === own.step && name === own.name)
+    if (index < 0) return undefined
+    // The other run may have needed less time to reach its next milestone.
+    return Math.min(
+      theirs.milestones[index]!.at + at - own.at,
+      theirs.milestones[index + 1]?.at ?? Number.POSITIVE_INFINITY,
+    )
   }
   const losses = new Map<string, string>()
   for (const [thing, readers] of Object.entries(ours.samples))

@@ -99,6 +99,7 @@ async function restore(walk: Walk): Promise<string | undefined> {
   deadlines.outage(0)
   revertTo(walk, model.saved, BOUNDS_MS.restore)
   await walk.insist(walk.server, 'PUT /v1/snapshot', archive)
+  walk.presence.milestone('restored')
   deadlines.restoredAt = Math.min(deadlines.restoredAt, walk.now + BOUNDS_MS.write)
   // The manual asks not to stop servers until all have the snapshot.
   await walk.driver.sleep(1000)
