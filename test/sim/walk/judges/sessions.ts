@@ -27,6 +27,8 @@ export function monitorSessions(walk: Walk): void {
     for (const [agent, id] of shown === undefined ? [] : latest) {
       const observation = { isHealthy: agent.process !== undefined, isShown: shown!.some(({ ID }) => ID === id) }
       walk.presence.observe(`the session of ${agent.id}`, 'the leader', observation)
+      // Each run opens the next session at its own time, so the loss of this one counts only once.
+      if (!observation.isShown) latest.delete(agent)
     }
     if (askedAt < walk.deadlines.restoredAt) return
     for (const [agent, session] of before)
