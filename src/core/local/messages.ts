@@ -42,6 +42,15 @@ export interface UnsyncedRemoval {
   token: string
 }
 
+/** What an agent could not find out again after a restart, since the catalog lacks it or its token may not read it. */
+export interface UnsyncedRecord {
+  removals: UnsyncedRemoval[]
+  /** The instances that it has reported for a lost role, with the tags that the catalog may show. */
+  lostRoles: { id: string; tags: string[] }[]
+  /** See `LocalState.withdrawnChecks`. */
+  withdrawnChecks: string[]
+}
+
 /** This node's identity in the catalog, and the settings of the local core. */
 export interface LocalSettings {
   nodeId: string
@@ -75,6 +84,8 @@ export interface LocalSettings {
   refusal?(service: NodeService): string | undefined
   /** Without it, no `announce` effects are emitted. */
   unsyncedTag?: UnsyncedChannel
+  /** Whether every server reads unsynced reports, so that any leader removes the checks when a report ends. */
+  serversReadReports?(): boolean
   /** Whether registrations are persisted. If false, no `store` effects are emitted. */
   durable: boolean
 }
@@ -176,7 +187,7 @@ export type LocalInput =
       /** When the previous process last ran, if that is known and was no outage. */
       stoppedAt?: WallMs | undefined
       handover?: LocalHandover | undefined
-      removals?: readonly UnsyncedRemoval[]
+      unsynced?: UnsyncedRecord
     }
   /** The listeners are open. Starts anti-entropy, the early attempts of the restored checks, and paused TTLs. */
   | { kind: 'start' }
@@ -190,6 +201,8 @@ export type LocalInput =
   | { kind: 'readmitted' }
   /** The agent's tokens changed, so denied syncs may now succeed. */
   | { kind: 'tokens-changed' }
+  /** Whether the agent's present token may read every service, including those that are not registered yet. */
+  | { kind: 'agent-token-resolved'; readsAllServices: boolean }
   /** The cluster size, which scales the sync interval. */
   | { kind: 'cluster-size'; nodes: number }
   | { kind: 'reply'; id: number; reply: Reply<SyncMethod> }
@@ -246,8 +259,10 @@ export type LocalEffect =
   | { kind: 'unfollow-defaults'; id: string }
   /** A probe has changed a service's tags, which those who watch the service must learn. */
   | { kind: 'retagged'; id: string }
-  /** Set or remove the unsynced report, and keep its removals for the next `restore`. */
-  | { kind: 'announce'; text: string | undefined; removals: UnsyncedRemoval[] }
+  /** Set or remove the unsynced report. */
+  | { kind: 'announce'; text: string | undefined }
+  /** Replace these parts of the record for the next `restore`. */
+  | { kind: 'record'; changes: Partial<UnsyncedRecord> }
   /** The request took effect. Report `written` once its `store` effect has completed. */
   | { kind: 'done'; ticket: number }
   /** Respond to the caller. With a refusal, the request has been undone. */

@@ -93,6 +93,8 @@ export class LocalState {
   readonly listed = new Listed()
   /** IDs of the services that the agent took out of the catalog because it could not report their failure. */
   readonly withdrawn = new Set<string>()
+  /** IDs of the checks that left the catalog with their service while the agent kept them, and so are known to have had permission. */
+  readonly withdrawnChecks = new Set<string>()
   /** IDs of the services that have lost a check to another owner since the last sync. */
   readonly formerOwners = new Set<string>()
   /** IDs of the services with `EnableTagOverride` whose own tags are newer than the catalog's. */
@@ -101,8 +103,10 @@ export class LocalState {
   readonly unprobedTags = new Map<string, Set<string>>()
   /** In order of precedence. */
   strictTags: readonly StrictTags[] = []
-  /** Whether a full sync is known to remove the rows of this node that the agent does not have. */
+  /** Whether the last full sync could read and remove all rows of this node that the agent does not have. */
   removesUnknownRows = true
+  /** Whether the agent's token is known to have `service:read` for every name. */
+  readsAllServices = true
   nodeDirty = true
   /** Set whenever an entry becomes dirty. A sync resets it. */
   touched = false
@@ -132,6 +136,11 @@ export class LocalState {
     } finally {
       this.#collected = outer
     }
+  }
+
+  /** Whether a sync would also remove whatever someone else has registered on this node since the last one. */
+  get removesUnseenRows(): boolean {
+    return this.removesUnknownRows && this.readsAllServices
   }
 
   service(id: string): NodeService | undefined {
@@ -226,6 +235,7 @@ export class LocalState {
   dropCheck(id: string): void {
     this.#unlink(id)
     this.#drop('checks', id)
+    this.withdrawnChecks.delete(id)
   }
 
   #touch(table: keyof Ids, id: string): void {
