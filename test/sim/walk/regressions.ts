@@ -68,5 +68,16 @@ export const REGRESSIONS = {
     'clients=1 neighbour: wait 5; kill s1; start s1; wait 30; leave s1; wait 120; misjoin s3 inbound',
   'client agents follow two recoveries from one backup': 'servers=1 clients=1: recover-servers 3 all twice',
   'an agent that is cut off from five servers stays alive while one other agent reaches it':
-    'seed=2 servers=5 clients=2 roles: partial-cut c1 links dead primary replica primary',
+    'seed=2 servers=5 clients=2 database: database c1 links fail recover demote promote',
+  'a failing node check that no token may register takes no service out':
+    'servers=1 tokens database: database c1 none no-check-token node-fails',
+  'an agent that cannot sync does not report a node check that the catalog lacks':
+    'servers=1 tokens database: database c2 port deleted-check-token node-fails',
+  'an agent whose token is too narrow removes its unsynced check under a leader that ignores reports':
+    'servers=1 tokens database: database c1 all narrow-agent-token demote consul-leads',
+  'the tags that a tool sets through the catalog during a cut stay':
+    'servers=1 database: database c1 links txn-tool without-flag demote sync',
+  'an agent without a token syncs although it was faster than the leader to learn of its return':
+    'seed=4 clients=1 join=s1 tokens database: kill s1; start s1; wait 40; database c1 none no-agent-token',
+  'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }

@@ -75,7 +75,10 @@ function lookUp(walk: Walk, service: string, agent: Agent): void {
         response!.answers!.flatMap((answer) => (answer.type === 'A' ? answer.data : [])),
         askedAt,
       )
-    else if (mustAnswer) walk.fail('no-answer', `DNS at ${agent.id} fails for ${service}: ${code ?? 'timeout'}`)
+    else {
+      answers.record(agent, [])
+      if (mustAnswer) walk.fail('no-answer', `DNS at ${agent.id} fails for ${service}: ${code ?? 'timeout'}`)
+    }
   })
 }
 
@@ -97,7 +100,9 @@ function watch(walk: Walk, service: string, agent: Agent): void {
     const request = `GET /v1/health/service/${service}?passing&index=${current()?.index ?? 0}`
     const { status, body, index } = await new Promise<Reply>((resolve, reject) => {
       abandon = () => resolve(NO_REPLY)
-      walk.send(agent, request, '', WATCH_TIMEOUT_MS).then(resolve, reject)
+      walk
+        .send(agent, request, '', { timeoutMs: WATCH_TIMEOUT_MS, token: walk.tokens.get(service) })
+        .then(resolve, reject)
     })
     if (status !== 200 || agent.process !== process) return walk.driver.sleep(1000)
     last = { process, index, addresses: addressesOf(JSON.parse(String(body))) }
@@ -120,7 +125,25 @@ class Answers {
     this.#source = source
   }
 
+  /** For the comparison with another run, in which the agents may have other addresses. */
+  record(at: Agent, addresses: string[]): void {
+    const { model, deadlines, presence } = this.#walk
+    const service = this.#service
+    const reader = at.role === 'client' ? `${this.#source} at ${at.id}` : this.#source
+    // An agent in a partition leaves out the instances that its applications cannot reach, if others remain.
+    const isIsolated = at.cut !== undefined && !at.cut.isPartial && this.#walk.now < at.cut.until
+    const places = model.agents.map(({ id, address }) => [id, address] as const)
+    for (const [name, address] of [...places, ...model.stored.externals])
+      presence.observe(`${service} on ${name}`, reader, {
+        isHealthy: deadlines.healthy.get(keyOf({ service, address }))?.isCertain ?? false,
+        isShown: addresses.includes(address),
+        mayBeWithdrawn:
+          isIsolated && addresses.length > 0 && model.agents.find(({ id }) => id === name)?.cut !== at.cut,
+      })
+  }
+
   judge(at: Agent, addresses: string[], askedAt: Instant): void {
+    this.record(at, addresses)
     const walk = this.#walk
     const { deadlines } = walk
     const cutOf = (agent: Agent | undefined) =>

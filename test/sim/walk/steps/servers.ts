@@ -47,6 +47,7 @@ export const SERVER_STEPS: Steps = {
       sketch.isPartitioned
         ? undefined
         : [sketch.pause(), sketch.pick(['first', 'last', 'all']), ...sketch.some({ 'new-name': 0.5, twice: 0.3 })],
+    portable: () => undefined,
     take: recover,
   },
   save: { weight: 3, draw: () => [], take: save },
@@ -98,6 +99,7 @@ async function restore(walk: Walk): Promise<string | undefined> {
   deadlines.outage(0)
   revertTo(walk, model.saved, BOUNDS_MS.restore)
   await walk.insist(walk.server, 'PUT /v1/snapshot', archive)
+  walk.presence.milestone('restored')
   deadlines.restoredAt = Math.min(deadlines.restoredAt, walk.now + BOUNDS_MS.write)
   // The manual asks not to stop servers until all have the snapshot.
   await walk.driver.sleep(1000)

@@ -5,6 +5,10 @@ import type { Walk } from '../walk.ts'
 export interface Step {
   /** How often it is drawn, relative to the others. */
   weight: number
+  /** Shrinking may drop the arguments from this position on. */
+  optionsFrom?: number
+  /** @returns the arguments without what only this version has, or undefined if that is the whole step */
+  portable?(args: string[]): string[] | undefined
   /** Updates the sketch. @returns the step's arguments, or undefined if it does not apply now */
   draw(sketch: Sketch): string[] | undefined
   /**
