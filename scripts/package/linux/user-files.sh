@@ -35,12 +35,21 @@ is_users_path() { [ -n "$(controller_of "$(dirname -- "$1")")" ]; }
 # Prints a message with a path that a user has chosen.
 warn_of() { printf '%s %s\n' "$1" "$(printf %s "$2" | tr -d '[:cntrl:]')" >&2; }
 
-# Runs a command as UID:GID, or as root if $1 is empty.
+# Runs a command as UID:GID, or as root if $1 is empty. That user can take the descriptors and the environment of the
+# process, so the caller must give it no terminal and no file of root's as its input or output.
 run_as() (
   user=$1
   shift
   cd /
-  if [ -n "$user" ]; then exec timeout 60 chroot --userspec="$user" --groups= / "$@"; else exec "$@"; fi
+  [ -n "$user" ] || exec "$@"
+  in_new_session=$(command -v setsid >/dev/null && echo setsid --wait) || true
+  status=0
+  {
+    errors=$($in_new_session env -i PATH="$PATH" timeout 60 chroot --userspec="$user" --groups= / "$@" \
+      2>&1 >&3 3>&- 4>&-) || status=$?
+  } 3>&1
+  [ -z "$errors" ] || warn_of "As $user:" "$errors"
+  exit $status
 )
 
 # Copies a file or a link with its owner, and follows a link at neither end.
@@ -52,9 +61,11 @@ save_entry() (
   [ -n "$user" ] || { copy_entry "$1" "$2"; exit; }
   rm -f -- "$2"
   if [ -L "$1" ]; then
-    ln -sT -- "$(run_as "$user" readlink -- "$1")" "$2"
+    ln -sT -- "$(run_as "$user" readlink -- "$1" </dev/null)" "$2"
   else
-    run_as "$user" cat -- "$1" >"$2" && chmod --reference="$1" -- "$2" || { rm -f -- "$2"; exit 1; }
+    # The copy is root's, so it gets no set-ID bits, and the user no descriptor of it.
+    outcome=$({ { run_as "$user" cat -- "$1" </dev/null && echo read >&4; } | timeout 60 cat >"$2" || echo failed; } 4>&1)
+    [ "$outcome" = read ] && chmod "$(printf %o $((0$(stat -c %a -- "$1") & 0777)))" -- "$2" || { rm -f -- "$2"; exit 1; }
   fi
 )
 
@@ -64,9 +75,9 @@ place_entry() (
   if [ -z "$user" ]; then
     copy_entry "$1" "$2"
   elif [ -L "$1" ]; then
-    run_as "$user" ln -sT -- "$(readlink -- "$1")" "$2"
+    run_as "$user" ln -sT -- "$(readlink -- "$1")" "$2" </dev/null >/dev/null
   else
-    cat -- "$1" | run_as "$user" sh -c 'umask 077 && cat >"$1" && chmod "$2" "$1"' sh "$2" "$(stat -c %a -- "$1")"
+    cat -- "$1" | run_as "$user" sh -c 'umask 077 && cat >"$1" && chmod "$2" "$1"' sh "$2" "$(stat -c %a -- "$1")" >/dev/null
   fi
 )
 
@@ -74,8 +85,8 @@ place_entry() (
 beside() (
   user=$(controller_of "$(dirname -- "$1")")
   shift
-  run_as "$user" "$@"
+  run_as "$user" "$@" </dev/null >/dev/null
 )
 
 # Whether the program $1 contains the text $2. Running it could run an operator's script.
-has_mark() { run_as $nobody:$nobody grep -qsF -- "$2" "$1" </dev/null; }
+has_mark() { run_as $nobody:$nobody grep -qsF -- "$2" "$1" </dev/null >/dev/null; }

@@ -22,6 +22,16 @@ privilegeTest('an installation writes nowhere else if the configuration director
     ${SAVE}; ${AS_AGENT} sh -c 'mv config away; ln -s /srv/roots/empty config'; ${INSTALL}`)
 })
 
+privilegeTest("an installation makes no set-user-ID file of root's from one of the agent's", ({ sh }) => {
+  sh(`rmdir /etc/consul.d; ln -s /opt/consul/config /etc/consul.d; cd /opt/consul
+    ${AS_AGENT} sh -c 'mkdir config; echo "# mine" >config/mine.hcl; chmod 4750 config/mine.hcl'; ${SAVE}`)
+  assert.equal(sh("find /var/lib/proconsul-package -name mine.hcl -printf '%m '  -exec cat {} +"), '750 # mine')
+  assert.equal(
+    sh(`rm /etc/consul.d/mine.hcl; ${INSTALL} >/dev/null; stat -c %U:%a /etc/consul.d/mine.hcl`),
+    'consul:750',
+  )
+})
+
 privilegeTest('a file that replaces a saved link is not written through it', ({ sh }) => {
   sh(`cd /etc/consul.d; ${AS_AGENT} ln -s /srv/roots/secret mine.hcl; ${SAVE}
     ${AS_AGENT} sh -c 'rm mine.hcl; echo "# mine" >mine.hcl'; ${INSTALL}`)
