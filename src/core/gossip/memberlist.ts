@@ -298,6 +298,16 @@ export class Memberlist implements MemberlistContext {
     }
   }
 
+  /** Sends another node's present address and tags directly to these members. */
+  relayToAll({ incarnation, name, address, meta, vsn }: Node, members: readonly { name: string }[]): void {
+    const where = { Node: name, Addr: address.host, Port: address.port }
+    for (const member of members) {
+      const to = this.nodes.get(member.name)
+      if (to === undefined || !isUp(to) || to.name === name || to.name === this.options.name) continue
+      this.sendTo(to, [{ type: 'alive', Incarnation: incarnation, ...where, Meta: meta, Vsn: vsn }])
+    }
+  }
+
   /** Nobody confirms a suspicion once the others have the node as dead, so a peer is asked whether that news was lost. */
   onProbeFailed(node: Node): void {
     this.claims.suspect({ type: 'suspect', Incarnation: node.incarnation, Node: node.name, From: this.options.name })

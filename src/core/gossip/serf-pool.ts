@@ -44,6 +44,8 @@ const META_BYTES_MAX = 512
 const SPARE_TAG_BYTES = 16
 /** The client agents that get a report directly, and gossip it on. */
 const RELAYS = 3
+/** A smaller pool repeats a broadcast only four times, and one in 50 misses the leader. So its members relay reports. */
+const SMALL_POOL_MEMBERS = 10
 const CANDIDATES_PER_SLICE = 512
 
 export class Pool implements Serf, Delegate {
@@ -509,6 +511,8 @@ export class Pool implements Serf, Delegate {
 
   updated(node: Node): void {
     this.#roster.nodeUpdated(node)
+    const isReport = UNSYNCED_TAG in (this.#roster.get(node.name)?.tags ?? {})
+    if (isReport && this.#roster.upCount < SMALL_POOL_MEMBERS) this.#list.relayToAll(node, this.#roster.servers())
   }
 
   conflict(known: Node, claim: Alive): void {

@@ -23,7 +23,7 @@ export interface Reported {
 }
 
 export interface Situation extends Reported {
-  /** By the checks that the agent has synced. */
+  /** By the instance's own checks that the agent has synced. Those of its node may recover before a report counts. */
   catalog: 'maintenance' | 'critical' | 'passing'
   /** The unsynced check that the instance has. */
   existing: UnsyncedKind | 'none'
@@ -57,6 +57,9 @@ const RULES: DecisionTable<Outcome, Situation> = [
   ['keep', { isReportPartial: true }],
 ]
 
+/** What an agent says of its node, and the catalog does not show yet. */
+export type NodeReported = Pick<Reported, 'isInMaintenance' | 'health'>
+
 export function decideOutcome(situation: Situation): Outcome {
   return decide(RULES, situation) ?? 'remove'
 }
@@ -65,8 +68,16 @@ export function decideOutcome(situation: Situation): Outcome {
 export const AT_START: Reported = { registration: 'held', isInMaintenance: false, role: 'held', health: 'unchecked' }
 
 /** @param checkIds the node's own checks in the catalog. Without any, an agent of 0.6.0 means one that is not there. */
-export function nodeHealthIn(report: UnsyncedReport, checkIds: readonly string[]): Health {
-  return checkIds.length === 0 ? 'fine' : healthIn(report, report.refutes, '', checkIds)
+export function nodeReportedOf(
+  report: UnsyncedReport,
+  checkIds: readonly string[],
+  catalog: Situation['catalog'],
+): NodeReported {
+  const mayBeListedAsPassing = checkIds.length > 0 && catalog === 'passing'
+  return {
+    isInMaintenance: catalog !== 'maintenance' && report.refutes(statements.inService('')),
+    health: mayBeListedAsPassing ? healthIn(report, report.refutes, '', checkIds) : 'fine',
+  }
 }
 
 /** @param checkIds the instance's checks in the catalog */
@@ -74,7 +85,7 @@ export function reportedOf(
   report: UnsyncedReport,
   service: NodeService,
   checkIds: readonly string[],
-  ofNode: Health,
+  ofNode: NodeReported,
 ): Reported {
   const { refutes, lists } = report
   const { ID } = service
@@ -84,10 +95,10 @@ export function reportedOf(
   const isUnknown = refutes(registered)
   const registration = isUnknown ? 'unknown' : 'held'
   const ofUnknown = isUnknown && refutes(statements.knowsCatalog) ? 'unchecked' : 'fine'
-  const healths = [ofNode, ofUnknown, healthIn(report, denies, ID, checkIds)]
+  const healths = [ofNode.health, ofUnknown, healthIn(report, denies, ID, checkIds)]
   return {
     registration: denies(registered) ? 'denied' : registration,
-    isInMaintenance: denies(statements.inService(ID)) || refutes(statements.inService('')),
+    isInMaintenance: denies(statements.inService(ID)) || ofNode.isInMaintenance,
     role: isUnknown ? 'held' : roleIn(report, service),
     health: WORST_FIRST.find((health) => healths.includes(health)) ?? 'fine',
   }

@@ -29,7 +29,7 @@ import type { GossipMember, Reconciliation } from './reconcile.ts'
 import {
   AT_START,
   decideOutcome,
-  nodeHealthIn,
+  nodeReportedOf,
   type Outcome,
   type Reason,
   reportedOf,
@@ -123,21 +123,19 @@ function* situationsOf(txn: ReadTxn, { name, tags }: Member): Iterable<[string, 
   const isReturning = txn.get('checks', checkKey(name, SERF_HEALTH))?.Status === 'critical'
   const isReportPartial = report !== undefined && report.omitted > 0
   const nodeChecks = syncedChecks(txn, name, '')
-  const ofNode = report === undefined ? 'unchecked' : nodeHealthIn(report, idsOf(nodeChecks))
-  const criticalOfNode = nodeChecks.filter(isCritical)
+  const ofNode = report === undefined ? AT_START : nodeReportedOf(report, idsOf(nodeChecks), statusOf(nodeChecks))
   for (const { Service } of txn.prefix('services', nodePrefix(name))) {
     const { ID } = Service
     if (ID === 'consul') continue
     const checks = syncedChecks(txn, name, ID)
     const reported = report === undefined ? AT_START : reportedOf(report, Service, idsOf(checks), ofNode)
-    const catalog = statusOf([...criticalOfNode, ...checks.filter(isCritical)])
+    const catalog = statusOf(checks)
     const existing = UNSYNCED_KINDS.findLast((kind) => hasCheck(txn, name, kind, ID)) ?? 'none'
     yield [ID, { ...reported, catalog, existing, isReturning, isReportPartial }]
   }
 }
 
 const idsOf = (checks: readonly HealthCheck[]) => checks.map(({ CheckID }) => CheckID)
-const isCritical = ({ Status }: HealthCheck) => Status === 'critical'
 
 function hasCheck(txn: ReadTxn, node: string, kind: UnsyncedKind, serviceId: string): boolean {
   return txn.get('checks', checkKey(node, unsyncedCheckId(kind, serviceId))) !== undefined
@@ -151,7 +149,8 @@ function syncedChecks(txn: ReadTxn, node: string, serviceId: string): HealthChec
   return all.filter(({ CheckID }) => !isServers(CheckID))
 }
 
-function statusOf(critical: readonly HealthCheck[]): Situation['catalog'] {
+function statusOf(checks: readonly HealthCheck[]): Situation['catalog'] {
+  const critical = checks.filter(({ Status }) => Status === 'critical')
   const isMaintenance = (id: string) => id === NODE_MAINTENANCE || id.startsWith(SERVICE_MAINTENANCE_PREFIX)
   if (critical.some(({ CheckID }) => isMaintenance(CheckID))) return 'maintenance'
   return critical.length > 0 ? 'critical' : 'passing'

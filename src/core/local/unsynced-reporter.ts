@@ -92,6 +92,10 @@ export class UnsyncedReporter {
     return failing.has('') ? [] : candidates.filter((id) => !mustStayOut(id))
   }
 
+  serversReadReports(): boolean {
+    return this.#deps.settings.serversReadReports?.() === true
+  }
+
   /** Call when the instance is known to have no unsynced check. */
   cleared(id: string): void {
     if (this.#suspects !== 'all') this.#suspects.delete(id)
@@ -149,8 +153,8 @@ export class UnsyncedReporter {
    * rejected writes keep the report up, and that has no room for all instances.
    */
   #hiddenSuspects(isHidden: (id: string) => boolean, unwritten: Ids): Set<string> {
-    const { state, settings } = this.#deps
-    const serversReadReports = settings.serversReadReports?.() === true
+    const { state } = this.#deps
+    const serversReadReports = this.serversReadReports()
     for (const id of this.#everReported) if (state.service(id) === undefined) this.#everReported.delete(id)
     if (serversReadReports && unwritten.services.size + unwritten.checks.size === 0) return new Set()
     const suspects = [

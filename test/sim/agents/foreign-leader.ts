@@ -4,12 +4,16 @@
  */
 import type { Instant } from '../../../src/base/text/units.ts'
 import { Nodes, type NodesEffect } from '../../../src/core/leader/nodes.ts'
+import { UnsyncedReporter } from '../../../src/core/local/unsynced-reporter.ts'
 
 const { step, take } = Nodes.prototype
+const { serversReadReports } = UnsyncedReporter.prototype
 const steppedAt = new WeakMap<Nodes, Instant>()
 
 export function ignoreUnsyncedReports(isIgnoring: boolean): void {
   Object.assign(Nodes.prototype, isIgnoring ? { step: stepAndRecordTime, take: takeOtherEffects } : { step, take })
+  // Agents would see in gossip that a server is of another version.
+  UnsyncedReporter.prototype.serversReadReports = isIgnoring ? () => false : serversReadReports
 }
 
 function stepAndRecordTime(this: Nodes, ...[now, input]: Parameters<Nodes['step']>): void {

@@ -79,5 +79,9 @@ export const REGRESSIONS = {
     'servers=1 database: database c1 links txn-tool without-flag demote sync',
   'an agent without a token syncs although it was faster than the leader to learn of its return':
     'seed=4 clients=1 join=s1 tokens database: kill s1; start s1; wait 40; database c1 none no-agent-token',
+  'a report reaches a leader that its broadcast misses':
+    'seed=70009 servers=3 clients=4 join=all roles database: database c2 links in-file demote',
+  "a dead instance stays out when its node's check recovers":
+    'servers=1 clients=2 tokens database: database c1 port node-check no-agent-token fail node-fails revoke',
   'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }

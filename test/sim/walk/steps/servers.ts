@@ -60,6 +60,10 @@ async function recover(walk: Walk, [seconds, which, ...options]: string[]): Prom
   const servers = model.reachable('server')
   const obstacle = obstacleToFounding(walk)
   if (obstacle !== undefined) return obstacle
+  // A prepared server waits for a majority of its join addresses, and takes a silent client agent's for a server's.
+  const silentClients = model.agents.filter(({ role, isReachable }) => role === 'client' && !isReachable)
+  const listsClients = plan.join === 'all' || plan.join === 'inbound'
+  if (listsClients && silentClients.length >= servers.length) return 'half of the join addresses are silent'
   const chosen = which === 'all' ? servers : [servers.at(which === 'first' ? 0 : -1)!]
   // A server with `bootstrap` founds the cluster alone, from what it has itself.
   const prepared = plan.bootstrap === 's1' ? [servers[0]!, ...chosen] : chosen

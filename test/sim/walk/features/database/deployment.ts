@@ -26,6 +26,8 @@ export class Deployment {
   serviceToken: Token | undefined
   agentToken: Token | undefined
   #checkToken: string | undefined
+  /** The driver writes an agent's file only when it starts the agent, so `consul restart` would load an older one. */
+  hasUnwrittenFile = false
   #hasFile = false
   readonly #walk: Walk
   readonly #agent: Agent
@@ -104,6 +106,7 @@ export class Deployment {
   /** Brings the agent and its file in line with the fields. Each such method returns whether the agent has agreed. */
   register(): Promise<boolean> {
     this.#writeFile()
+    this.hasUnwrittenFile ||= this.#isInFile
     const token = this.serviceToken?.SecretID
     return this.isRegistered
       ? this.#put('service/register', this.#definition('AliasService'), token)

@@ -36,7 +36,8 @@ export const EVENTS: Record<string, Event> = {
     await scenario.changed(IDLE_REPORT_MS - EVENT_MS)
     return true
   },
-  restart: async ({ walk, agent }) => (await RESTART_STEPS.restart!.take(walk, [agent.id])) === undefined,
+  restart: async ({ walk, agent, deployment }) =>
+    !deployment.hasUnwrittenFile && (await RESTART_STEPS.restart!.take(walk, [agent.id])) === undefined,
   async reboot(scenario) {
     scenario.excuse(BOUNDS_MS.start)
     await reconfigure(scenario.walk, scenario.agent, 'kill')
