@@ -77,6 +77,8 @@ export interface Launch extends Invocation {
   owner: User | undefined
   /** The unit runs a script, which runs the agent. */
   isWrapped: boolean
+  /** The unit's command runs as root, and so may change its user. */
+  startsAsRoot: boolean
 }
 
 export interface AgentSettings {

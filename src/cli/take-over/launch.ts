@@ -29,20 +29,29 @@ const PROGRAM_FOLDERS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr
 export async function findLaunch(service: Service, running: RunningAgent | undefined): Promise<Launch | undefined> {
   const consul = running?.product === 'consul' ? running : undefined
   const direct = directInvocation(service, consul?.env ?? {})
-  const owner = await agentUserOf(service, consul)
-  const isScript = async (path: string) => (await asUser(owner ?? NOBODY, 'identifyProgram', path)) === 'script'
-  const isWrapper = direct !== undefined && consul !== undefined && (await isScript(direct.executable))
-  if (direct !== undefined && !isWrapper) return { ...direct, owner, isWrapped: false }
+  const ofUnit = await userOfUnit(service)
+  const startsAsRoot = ofUnit?.uid === 0 || /^[-@:]*[+!]/.test(settingOf(service.directives, 'ExecStart'))
+  // The agent's user controls its processes, so those count only if the unit may change its user.
+  const owner = consul !== undefined && (startsAsRoot || consul.owner.uid === ofUnit?.uid) ? consul.owner : ofUnit
+  const isWrapped =
+    direct === undefined || (consul !== undefined && (await isWrapper(direct.executable, consul, owner)))
+  if (!isWrapped) return { ...direct, owner, isWrapped, startsAsRoot }
   if (consul === undefined) return undefined
   const { args, env, workingDirectory } = consul
-  return { executable: startedPath(consul), args, env, workingDirectory, owner, isWrapped: true }
+  return { executable: startedPath(consul), args, env, workingDirectory, owner, isWrapped, startsAsRoot }
+}
+
+/** A wrapper may also be compiled, or unreadable for the user to which it has changed. */
+async function isWrapper(path: string, consul: RunningAgent, user: User = NOBODY): Promise<boolean> {
+  const kind = await asUser(user, 'identifyProgram', path)
+  return kind === 'script' || (kind === 'other' && fileIdOf(path) !== consul.fileId)
 }
 
 /** @param inherited has the variables that systemd itself sets */
 function directInvocation(
   { unit, directives }: Service,
   inherited: Environment,
-): Omit<Launch, 'owner' | 'isWrapped'> | undefined {
+): (Invocation & Pick<Launch, 'executable'>) | undefined {
   let env = { ...inherited }
   for (const value of valuesOf(directives, 'Environment'))
     env = { ...env, ...environmentOf(splitWords(withoutSpecifiers(value) ?? value)) }
@@ -64,15 +73,6 @@ function startedPath({ pid, path, env, fileId, workingDirectory }: RunningAgent)
   const [argv0 = ''] = (attempt(() => readFileSync(`/proc/${pid}/cmdline`, 'utf8')) ?? '').split('\0')
   const folders = argv0.includes('/') ? [workingDirectory] : (env.PATH ?? '').split(':')
   return folders.map((folder) => resolve(folder, argv0)).find((each) => fileIdOf(each) === fileId) ?? path
-}
-
-/** The agent's user controls its processes, so those count only if the unit starts as root and may change its user. */
-async function agentUserOf(service: Service, consul: RunningAgent | undefined): Promise<User | undefined> {
-  const ofUnit = await userOfUnit(service)
-  if (consul === undefined) return ofUnit
-  const ignoresUser = /^[-@:]*[+!]/.test(settingOf(service.directives, 'ExecStart'))
-  const startsAsRoot = ofUnit?.uid === 0 || ignoresUser
-  return startsAsRoot || consul.owner.uid === ofUnit?.uid ? consul.owner : ofUnit
 }
 
 async function userOfUnit({ directives }: Service): Promise<User | undefined> {

@@ -44,7 +44,7 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
     agents: [CONSUL],
     record: undefined,
     settingsChangedAt: undefined,
-    launch: { ...INVOCATION, executable: CONSUL.path, owner: OWNER, isWrapped: false },
+    launch: { ...INVOCATION, executable: CONSUL.path, owner: OWNER, isWrapped: false, startsAsRoot: false },
     config: CONFIG,
     runningConfig: undefined,
     executable: {
@@ -197,4 +197,21 @@ test('the slots of different servers are at least 5 s apart', () => {
     assert.deepEqual(starts, [starts[0], (starts[0] ?? 0) + 5_000, (starts[0] ?? 0) + 10_000])
     assert.ok((starts[0] ?? 0) < 5_000)
   }
+})
+
+test('a program that root starts is replaced only if it is known to be the agent', () => {
+  const decisionFor = (kind: string, startsAsRoot: boolean, agents: RunningAgent[]) =>
+    decide(
+      factsWith((facts) => [
+        set(facts, { agents }),
+        set(facts.launch ?? {}, { startsAsRoot }),
+        set(facts.executable ?? {}, { kind }),
+      ]),
+    ).kind
+  assert.equal(decisionFor('script', true, []), 'refuse')
+  assert.equal(decisionFor('other', true, []), 'refuse')
+  assert.equal(decisionFor('other', true, [CONSUL]), 'refuse')
+  assert.equal(decisionFor('other', true, [{ ...CONSUL, owner: { uid: 0, gid: 0 } }]), 'take-over')
+  assert.equal(decisionFor('consul', true, []), 'take-over')
+  assert.equal(decisionFor('script', false, []), 'take-over')
 })

@@ -107,7 +107,13 @@ function executableObstacles(subject: Subject): Obstacles {
   const isMissingConsul = executable?.kind === 'missing' && launch.executable.endsWith('/consul')
   const isAgentProgram = executable?.kind === 'consul' || executable?.kind === 'proconsul' || isMissingConsul
   const [sharing] = sharingUnitsOf(subject)
+  const running = ownAgent(subject)
+  const isUnknown = executable?.kind === 'script' || executable?.kind === 'other'
+  const isRootsAgent = running?.owner.uid === 0 && running.fileId === executable?.fileId
+  const mayDropPrivileges = !launch.isWrapped && launch.startsAsRoot && isUnknown && !isRootsAgent
   return [
+    mayDropPrivileges &&
+      `${service.unit} runs ${launch.executable} as root, which is not Consul and may change the agent's user: start Consul first`,
     launch.isWrapped &&
       !isAgentProgram &&
       `the agent of ${service.unit} was started from ${JSON.stringify(launch.executable)}, which is not Consul`,
