@@ -71,6 +71,8 @@ export interface LocalFacts {
   paths: readonly string[]
   /** Why an agent would refuse the configuration. If set, nothing else is known. */
   configError?: string
+  /** The agent's user, if it can replace the file of that error. Root must then not edit it. */
+  configEditor?: string | undefined
   warnings: string[]
   /** What holds the data directory, if anything: a phrase such as "by process 42". */
   inUse?: string | undefined

@@ -37,3 +37,9 @@ export function shell(parts: TemplateStringsArray, ...values: readonly (string |
 export function oneLine(text: string): string {
   return text.trim().replace(/\s+(?:\* )?/g, (gap) => (gap.includes('\n') ? ' ' : gap))
 }
+
+/** The file that a configuration error names, and the number of errors in it. */
+export function parseFailureOf(error: string): { file: string | undefined; count: number } {
+  const [, file, count] = /^failed to parse (.+): (\d+) errors? occurred:/.exec(error) ?? []
+  return { file, count: Number(count) }
+}

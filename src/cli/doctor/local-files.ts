@@ -1,4 +1,5 @@
 /** Finds out whether an agent that does not respond could read its files and use its data directory. */
+import { realpathSync } from 'node:fs'
 import { access, constants, readFile, stat } from 'node:fs/promises'
 import { userInfo } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
@@ -9,6 +10,8 @@ import { messageOf } from '../../base/message-of.ts'
 import { rejectConsulDataDir } from '../../host/disk/disk.ts'
 import type { Host } from '../../host/host.ts'
 import { diskUsage } from '../../host/process/usage.ts'
+import { isReplaceableBy } from '../take-over/executable.ts'
+import { chownCommand } from './chown-command.ts'
 import { type Finding, shell } from './finding.ts'
 import { BACKUP } from './wording.ts'
 
@@ -19,22 +22,51 @@ const [READ, WRITE, SEARCH] = [4, 2, 1]
 interface User {
   name: string
   uid: number
+  gid: number
   groups: number[]
+  /** It is the unit's user, who may control the configuration, and not the one who asks. */
+  isOfUnit: boolean
 }
 
-/** This command usually runs as root, and so can read files that the agent cannot. */
+/**
+ * This command usually runs as root, and so can read files that the agent cannot.
+ * @param configPaths the configuration files and directories that the operator has named
+ */
 export async function fileObstacles(
   host: Host,
   config: RuntimeConfig,
   files: readonly string[],
+  configPaths: readonly string[],
   hasUnit: boolean,
 ): Promise<Finding[]> {
   const user = await agentUser(hasUnit)
-  const found = await Promise.all([user && unreadableFile(user, files), dataDirObstacle(host, config, user)])
+  const found = await Promise.all([
+    user && unreadableFile(user, files, configPaths),
+    dataDirObstacle(host, config, user),
+  ])
   return found.filter((finding) => finding !== undefined)
 }
 
-async function unreadableFile(user: User, files: readonly string[]): Promise<Finding | undefined> {
+/** @returns the unit's user, if that user can put another file at the path */
+export async function userControlling(path: string, hasUnit: boolean): Promise<string | undefined> {
+  const user = await agentUser(hasUnit)
+  return user?.isOfUnit && isReplaceableBy(user, path) ? user.name : undefined
+}
+
+/** @returns no command if the path is not known to be the agent's */
+function giveCommands(user: User, path: string, kind: 'file' | 'tree', named: readonly string[] = []): string[] {
+  const chmod = kind === 'file' ? shell`chmod u+r ${path}` : shell`chmod -R u+rwX ${path}`
+  const chown = kind === 'file' ? shell`chown -h ${user.name}` : shell`chown -R ${user.name}:`
+  if (!user.isOfUnit) return [`sudo ${chown} ${shell`${realpathSync(path)}`} && sudo ${chmod}`]
+  const command = chownCommand(user, chown, path, named)
+  return command === undefined ? [] : [`${command} && ${shell`sudo -u ${user.name}`} ${chmod}`]
+}
+
+async function unreadableFile(
+  user: User,
+  files: readonly string[],
+  configPaths: readonly string[],
+): Promise<Finding | undefined> {
   const folders = [...new Set(files.map((file) => dirname(resolve(file))))]
   const path = (await firstDenied(user, folders, SEARCH)) ?? (await firstDenied(user, files, READ))
   if (path === undefined) return undefined
@@ -45,7 +77,7 @@ async function unreadableFile(user: User, files: readonly string[]): Promise<Fin
     Evidence: ['its owner, group and mode do not allow it'],
     Remedy: 'Let that user read it.',
     // A folder may be a shared one, which is not the agent's to own.
-    Commands: folders.includes(path) ? [] : [shell`sudo chown ${user.name} ${path} && sudo chmod u+r ${path}`],
+    Commands: folders.includes(path) ? [] : giveCommands(user, path, 'file', configPaths),
     Manual: 'guides/systemd.md',
   }
 }
@@ -94,7 +126,7 @@ async function dataDirObstacle(
   if (user !== undefined && foreignFile !== undefined) {
     return dataDirFinding(config, `is not writable for the user ${user.name}`, 'Give the directory to that user.', {
       Evidence: [`the owner, group and mode of ${foreignFile} do not allow it`],
-      Commands: [shell`sudo chown -R ${user.name}: ${dataDir} && sudo chmod -R u+rwX ${dataDir}`],
+      Commands: giveCommands(user, dataDir, 'tree'),
     })
   }
   if ((await diskUsage(dataDir)).AvailableBytes < FREE_BYTES_MIN)
@@ -121,10 +153,12 @@ async function agentUser(hasUnit: boolean): Promise<User | undefined> {
     const rows = (await read('/etc/group')).split('\n').map((line) => line.split(':'))
     const memberships = rows.filter(([, , , members = '']) => members.split(',').includes('consul'))
     const groups = [unitGid, ...memberships.map(([, , gid]) => gid)].map(Number)
-    return { name: 'consul', uid: Number(unitUid), groups }
+    return { name: 'consul', uid: Number(unitUid), gid: Number(unitGid), groups, isOfUnit: true }
   }
   const uid = process.getuid?.() ?? 0
-  return uid === 0 ? undefined : { name: userInfo().username, uid, groups: process.getgroups?.() ?? [] }
+  if (uid === 0) return undefined
+  const { username: name, gid } = userInfo()
+  return { name, uid, gid, groups: process.getgroups?.() ?? [], isOfUnit: false }
 }
 
 /** @returns the first path that exists, and whose mode denies the user that permission */

@@ -19,7 +19,8 @@ import { userOf } from '../../host/consul-data/in-use.ts'
 import type { Host } from '../../host/host.ts'
 import { isWildcard } from '../../host/net/wildcard.ts'
 import type { LocalFacts } from './facts.ts'
-import { dataDirFinding, fileObstacles } from './local-files.ts'
+import { parseFailureOf } from './finding.ts'
+import { dataDirFinding, fileObstacles, userControlling } from './local-files.ts'
 import { tryJoining } from './local-join.ts'
 import { portObstacles } from './local-ports.ts'
 
@@ -80,7 +81,10 @@ export async function examineMachine(
   responds: boolean,
   hasUnit: boolean,
 ): Promise<LocalFacts> {
-  if (config === undefined) return facts
+  if (config === undefined) {
+    const { file } = parseFailureOf(facts.configError ?? '')
+    return { ...facts, configEditor: file && (await userControlling(file, hasUnit).catch(() => undefined)) }
+  }
   const joining = tryJoining(host, config)
   if (responds || config.dataDir === '') {
     const voidPermit = await within(host, voidPermitOf(config)).catch(() => undefined)
@@ -91,7 +95,7 @@ export async function examineMachine(
   const examineStart = async () => {
     const inUse = await userOf(config.dataDir, []).catch(() => undefined)
     const found = await Promise.all([
-      inUse === undefined ? fileObstacles(host, config, files, hasUnit) : [],
+      inUse === undefined ? fileObstacles(host, config, files, facts.paths, hasUnit) : [],
       portObstacles(host, config, inUse !== undefined),
     ])
     return { inUse, process: await processOf(inUse).catch(() => undefined), obstacles: found.flat() }

@@ -109,3 +109,24 @@ privilegeTest("a take-over is not root in the agent's directory because the data
   sh(`${SERVICE}; chown -R root: /opt/consul/*; ln -s /srv/roots/secret /opt/consul/raft/peers.json.tmp`)
   assert.match(fails(TAKE_OVER), /permission denied/)
 })
+
+privilegeTest("doctor's remedies give the agent's user only what is in its own directories", ({ sh }) => {
+  const doctor = `${CONSUL} doctor -config-dir=/etc/consul.d -http-addr=unix:///srv/no-agent 2>&1 || true`
+  const reportWith = (settings: string) =>
+    sh(`echo 'bind_addr = "127.0.0.1" ${settings}' >/etc/consul.d/consul.hcl; ${doctor}`)
+  sh(`mkdir -p /run/systemd/system /etc/consul.d/tls; touch /etc/systemd/system/consul.service
+    chown root: /opt/consul; cd /srv; ${CONSUL} tls ca create; chmod 600 consul-agent-ca.pem
+    cp consul-agent-ca.pem /etc/consul.d/tls/ca.pem; ${AS_AGENT} ln -s /srv/consul-agent-ca.pem /etc/consul.d/ca.pem`)
+  for (const file of ['/srv/consul-agent-ca.pem', '/etc/consul.d/ca.pem']) {
+    const report = reportWith(`data_dir = "/srv/roots/empty" ca_file = "${file}"`)
+    assert.match(report, /may not read/)
+    assert.match(report, /not writable/)
+    assert.doesNotMatch(report, /chown/)
+  }
+  const remedies = reportWith('data_dir = "/opt/consul" ca_file = "/etc/consul.d/tls/ca.pem"').match(/sudo .*chown.*/g)
+  for (const remedy of remedies ?? []) sh(remedy.replaceAll('sudo -u consul', AS_AGENT).replaceAll('sudo ', ''))
+  assert.equal(sh('stat -c %U /opt/consul /etc/consul.d/tls/ca.pem'), 'consul\nconsul')
+  assert.match(reportWith('retry_jion = []'), /sudo -u consul sed/)
+  sh('chown root: /etc/consul.d')
+  assert.match(reportWith('retry_jion = []'), /sudo sed/)
+})

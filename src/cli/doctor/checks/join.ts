@@ -136,7 +136,7 @@ export const joinByConfiguration: Check = function* (facts, explained) {
       Remedy: 'Rename the keyring files, and restart the agent.',
       Commands: facts.hasUnit
         ? [
-            shell`sudo find ${dirname(staleKeyring)} -name '*.keyring' -exec mv {} {}.old ';'`,
+            shell`sudo find ${dirname(staleKeyring)} -name '*.keyring' -execdir mv -T {} {}.old ';'`,
             ...systemctl(facts, 'restart'),
           ]
         : [],

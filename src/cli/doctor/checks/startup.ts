@@ -5,7 +5,7 @@ import { codeOf } from '../../../base/errno.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { DOWN_ACCESSOR } from '../../../model/acl/acl.ts'
 import { type Check, type Facts, THIS_AGENT } from '../facts.ts'
-import { oneLine, shell } from '../finding.ts'
+import { oneLine, parseFailureOf, shell } from '../finding.ts'
 import { isTimeout } from '../status/read.ts'
 import { listOf, systemctl } from '../wording.ts'
 
@@ -16,7 +16,7 @@ export const configuration: Check = function* (facts) {
   const { local, connectionError } = facts
   if (local?.configError === undefined) return
   const isUnreadable = /permission denied/i.test(local.configError)
-  const commands = correctionsOf(local.configError)
+  const commands = correctionsOf(local.configError, local.configEditor)
   yield {
     ...STOPS_THE_AGENT,
     Check: 'config',
@@ -31,11 +31,13 @@ export const configuration: Check = function* (facts) {
 }
 
 /** A command for each misspelled key, if these are all the errors and each key is in the right block. */
-function correctionsOf(error: string): string[] {
-  const [, file, count] = /^failed to parse (.+): (\d+) errors? occurred:/.exec(error) ?? []
+function correctionsOf(error: string, editor: string | undefined): string[] {
+  const { file, count } = parseFailureOf(error)
   const typos = error.matchAll(/At (\d+):\d+: invalid config key ((?:\S+\.)?)(\w+): did you mean \2(\w+)\?/g)
   const edits = Array.from(typos, ([, line, , wrong, right]) => `${line}s/${wrong}/${right}/`)
-  return file !== undefined && edits.length === Number(count) ? [shell`sudo sed -i.bak ${edits.join(';')} ${file}`] : []
+  if (file === undefined || edits.length !== count) return []
+  const sudo = editor === undefined ? 'sudo' : shell`sudo -u ${editor}`
+  return [`${sudo} ${shell`sed -i.bak ${edits.join(';')} ${file}`}`]
 }
 
 /** The loader's warnings about certificates that other agents would reject. */
