@@ -14,7 +14,7 @@ import { CHECK_PASSED, type CheckRequest } from '../agent/restart-request.ts'
 import type { Launch, Plan, Service } from './facts.ts'
 import { recentLog, systemctl } from './systemd.ts'
 import { directive, serviceDirectives } from './unit-file.ts'
-import { trialUnitText } from './unit-texts.ts'
+import { keepingOwners, trialUnitText } from './unit-texts.ts'
 
 interface Trial {
   plan: Plan
@@ -57,6 +57,7 @@ export async function trialFailure({
     directive('User', plan.owner.uid),
     directive('Group', plan.owner.gid),
     directive('SupplementaryGroups', ...(plan.owner.groups ?? [])),
+    ...keepingOwners(service.directives),
     directive('WorkingDirectory', launch.workingDirectory),
     directive('Environment', `CONSUL_INTRO_TOKEN=${introToken ?? ''}`),
   ]

@@ -1,7 +1,7 @@
 /** The texts of the drop-ins and the settings file that a take-over writes, and of its trial unit. */
 import { POSIX_SHELL } from '../../host/process/platform/commands.ts'
 import { savedExecutable, settingsFile } from './paths.ts'
-import { type Directive, directive, valuesOf } from './unit-file.ts'
+import { type Directive, directive, splitWords, valuesOf, withoutSpecifiers } from './unit-file.ts'
 
 /** The first version of systemd with `RestartKillSignal`. */
 const RESTART_SIGNAL_VERSION = 244
@@ -10,9 +10,19 @@ const FILE_SANDBOX = ['ProtectSystem', 'ProtectHome', 'ReadOnlyPaths', 'ReadOnly
 /** The directives that say how a service is started, supervised and stopped, and not what it may do. */
 const SUPERVISION =
   /^(Exec(Condition|Start|Reload|Stop)|Restart|Timeout|Watchdog|Standard|Success|Failure|StartLimit|Kill)|^(Type|PIDFile|BusName|NotifyAccess|RemainAfterExit|RuntimeMaxSec|Sockets)$/
+/** systemd gives these directories, with all that is in them, to the user of each unit that names them. */
+const OWNED_DIRECTORIES = {
+  StateDirectory: '/var/lib',
+  LogsDirectory: '/var/log',
+  CacheDirectory: '/var/cache',
+  RuntimeDirectory: '/run',
+}
 const DATA_DIR_VARIABLE = 'PROCONSUL_DATA_DIR'
 
 const lines = (...parts: readonly (string | false)[]) => `${parts.filter((part) => part !== false).join('\n')}\n`
+
+const hasFileSandbox = (directives: readonly Directive[]) =>
+  FILE_SANDBOX.some((key) => valuesOf(directives, key).length > 0)
 
 export interface Adaptation {
   unit: string
@@ -41,7 +51,7 @@ export function dropInText(adaptation: Adaptation): string {
     '[Service]',
     directive('EnvironmentFile', `-${settingsFile(unit)}`),
     refusesConsul && directive('ExecStartPre', POSIX_SHELL, '-c', guard, executable),
-    FILE_SANDBOX.some((key) => valuesOf(directives, key).length > 0) && directive('ReadWritePaths', `-${newDir}`),
+    hasFileSandbox(directives) && directive('ReadWritePaths', `-${newDir}`),
     adaptation.needsPortCapability && 'AmbientCapabilities=CAP_NET_BIND_SERVICE',
     restartsBySignal &&
       '# A restart does not leave the cluster.\nRestartKillSignal=SIGSTKFLT\nSuccessExitStatus=SIGSTKFLT',
@@ -98,6 +108,17 @@ export function trialUnitText(
     overrides.join('\n'),
     directive('ExecStart', ...command),
   )
+}
+
+/** The overrides with which a unit of another user can write the service's directories, and leaves their owner. */
+export function keepingOwners(directives: readonly Directive[]): string[] {
+  return Object.entries(OWNED_DIRECTORIES).flatMap(([key, parent]) => {
+    const words = valuesOf(directives, key).flatMap((value) => splitWords(withoutSpecifiers(value) ?? value))
+    // The name of a link may follow a colon.
+    const paths = words.map((word) => `-${parent}/${word.split(':')[0]}`)
+    if (paths.length === 0) return []
+    return hasFileSandbox(directives) ? [`${key}=`, directive('ReadWritePaths', ...paths)] : [`${key}=`]
+  })
 }
 
 /** Removes the new data directory from the settings file, and keeps what the operator has added. */

@@ -63,6 +63,18 @@ export const VARIATIONS = {
       },
       dropIn: () => 'User=root\nExecStart=\nExecStart=/srv/start',
     },
+    {
+      name: "a wrapper that only root reads, and a state directory of root's",
+      setUp: ({ user, group, executable }) => {
+        const drop = `/usr/bin/setpriv --reuid=${user} --regid=${group} --init-groups`
+        // A change of the owner shows in the file's change time, also after systemd has reversed it.
+        const isUntouched = '[ -z "$(find /var/lib/of-root/file -newercc /srv/stamp)" ] || exit 1'
+        return `${script('/srv/start', `${isUntouched}\nexec ${drop} ${executable} "$@"`)}; chmod 700 /srv/start
+          mkdir /var/lib/of-root; touch /var/lib/of-root/file /srv/stamp`
+      },
+      dropIn: (layout) =>
+        `User=root\nGroup=root\nStateDirectory=of-root\nExecStart=\nExecStart=/srv/start ${agentArgs(layout)}`,
+    },
   ],
   sandboxes: [
     {
