@@ -94,7 +94,13 @@ export async function returnLocalState({ oldDir, newDir }: { oldDir: string; new
     const target = join(oldDir, name)
     const [copy, previous] = [target + UNFINISHED, `${target}.before-proconsul`]
     rmSync(copy, { recursive: true, force: true })
-    execFileSync('cp', ['--archive', '--', join(newDir, name), copy])
+    try {
+      execFileSync('cp', ['--archive', '--', join(newDir, name), copy])
+    } catch (error) {
+      // Consul needs the space.
+      rmSync(copy, { recursive: true, force: true })
+      throw error
+    }
     if (lstatSync(target, { throwIfNoEntry: false }) !== undefined) {
       rmSync(previous, { recursive: true, force: true })
       renameSync(target, previous)

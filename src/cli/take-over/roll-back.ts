@@ -1,5 +1,6 @@
 /** Returns a service to Consul, after a take-over has failed or on the operator's request. */
 import { realpathSync } from 'node:fs'
+import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { asUser } from '../as-user/run.ts'
 import { discardDataDir, inspectOldData, oldUserOf } from './directories.ts'
@@ -34,7 +35,10 @@ export async function rollBack(session: Session, record: TakeOverRecord): Promis
   // What the failed start has pulled in does not count.
   const units = record.units ?? (await noteRunningUnits(record))
   if (record.phase !== 'preparing' || runsProconsul) {
-    await stopProconsul(session, plan)
+    // A full volume may be why the take-over has failed, and must not keep Consul down.
+    await stopProconsul(session, plan, (error) =>
+      session.io.err(`Warning: Consul may lack the latest registrations and keys: ${messageOf(error)}`),
+    )
     await writeRecord({ ...record, phase: 'preparing', units })
   }
   await files.switchToConsul(plan)
@@ -45,14 +49,19 @@ export async function rollBack(session: Session, record: TakeOverRecord): Promis
   await removeRecord(plan.unit)
 }
 
-export async function stopProconsul({ io }: Session, plan: Plan): Promise<void> {
+/** @param onCopyError handles a failure to give Consul the agent's local state, which otherwise rejects */
+export async function stopProconsul(
+  { io }: Session,
+  plan: Plan,
+  onCopyError?: (error: unknown) => void,
+): Promise<void> {
   if (await runsConsul(plan)) return
   await hold(plan)
   await kill(plan)
   // The agent's user cannot write another user's directory, and the unit's Consul could not use it.
   if (oldUserOf(plan).uid !== plan.owner.uid) return
-  const isReturned = await asUser(plan.owner, 'returnLocalState', plan)
-  if (!isReturned)
+  const isReturned = await asUser(plan.owner, 'returnLocalState', plan).catch(onCopyError)
+  if (isReturned === false)
     io.err(`Warning: ${plan.newDir} is encrypted, so Consul has the registrations and keys that it had before.`)
 }
 

@@ -130,3 +130,8 @@ privilegeTest("doctor's remedies give the agent's user only what is in its own d
   sh('chown root: /etc/consul.d')
   assert.match(reportWith('retry_jion = []'), /sudo sed/)
 })
+
+privilegeTest('a take-over returns to Consul although the old volume is full', ({ sh, fails }) => {
+  sh(`mount -t tmpfs -o size=8m,mode=755 none /opt/consul; ${SERVICE}; cat /dev/zero >/opt/consul/filler || true`)
+  assert.match(fails(TAKE_OVER), /Warning: Consul may lack.*Consul is stopped, as before/s)
+})
