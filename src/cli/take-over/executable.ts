@@ -11,11 +11,13 @@ import {
   linkSync,
   lstatSync,
   openSync,
+  readlinkSync,
+  realpathSync,
   renameSync,
   rmSync,
   symlinkSync,
 } from 'node:fs'
-import { basename, dirname } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
 import { fileIdOf } from '../../host/consul-data/process-files.ts'
 import { pinPath, withTrusted } from '../../host/disk/pinned-path.ts'
@@ -40,6 +42,17 @@ export function isReplaceableBy({ uid, gid, groups = groupsOf(uid) }: User, path
     const isInGroup = [gid, ...groups].includes(directory.gid)
     return directory.uid === uid || (directory.mode & (isInGroup ? constants.S_IWGRP : constants.S_IWOTH)) !== 0
   })
+}
+
+/** Whether `path` is that directory entry, or a chain of links that includes it. */
+export function leadsThrough(path: string, entry: string): boolean {
+  const entryOf = (each: string) => attempt(() => join(realpathSync(dirname(each)), basename(each))) ?? each
+  const chain = new Set([entryOf(path)])
+  for (const link of chain) {
+    const target = attempt(() => readlinkSync(link))
+    if (target !== undefined) chain.add(entryOf(resolve(dirname(link), target)))
+  }
+  return chain.has(entryOf(entry))
 }
 
 /** @param change gets the executable's path within the held directory. Its changes are durable afterwards. */

@@ -54,23 +54,32 @@ export async function switchToProconsul(plan: Plan): Promise<void> {
   else removeDropIn(pinFile(unit))
 }
 
+/** Whether the executable must stay Proconsul when the service returns to Consul. */
+export function needsPin({ unit, executable, install }: Plan): boolean {
+  return install === undefined || allRecords().some(({ plan }) => plan.unit !== unit && plan.executable === executable)
+}
+
+/** systemd mounts the saved Consul as root, so the agent's user must have no say in either path. */
+export function mayPin({ executable, owner }: Plan): boolean {
+  return !isReplaceableBy(owner, executable)
+}
+
 /**
- * Makes the service run the saved Consul, where the executable must stay Proconsul. systemd mounts that file as root, so
- * the agent's user must have no say in either path.
- * @returns false if that user has
+ * Makes the service run the saved Consul, where the executable must stay Proconsul.
+ * @returns false if that is not safe
  */
-export function pinConsul({ unit, executable, owner }: Plan): boolean {
-  if (isReplaceableBy(owner, executable)) return false
+export function pinConsul(plan: Plan): boolean {
+  const { unit, executable } = plan
+  if (!mayPin(plan)) return false
   if (existsSync(savedExecutable(executable))) writeText(pinFile(unit), pinText(executable))
   return true
 }
 
 /** The reverse of `switchToProconsul`. */
 export async function switchToConsul(plan: Plan): Promise<void> {
-  const { unit, executable } = plan
-  const isShared = allRecords().some((other) => other.plan.unit !== unit && other.plan.executable === executable)
+  const { unit } = plan
   await unstageProconsul(plan)
-  const isPinned = (plan.install === undefined || isShared) && pinConsul(plan)
+  const isPinned = needsPin(plan) && pinConsul(plan)
   if (!isPinned && (await reinstallConsul(plan))) for (const other of plan.sharingUnits) removeDropIn(pinFile(other))
   await unsetDataDir(plan)
   removeDropIn(dropInFile(unit))

@@ -4,11 +4,13 @@ import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { splitHostPort } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { fileIdOf } from '../../host/consul-data/process-files.ts'
 import { asUser } from '../as-user/run.ts'
 import { fail } from '../command.ts'
 import { wayBack } from './describe.ts'
 import { oldUserOf } from './directories.ts'
-import type { TakeOverRecord } from './facts.ts'
+import { leadsThrough } from './executable.ts'
+import type { Plan, TakeOverRecord } from './facts.ts'
 import * as files from './files.ts'
 import { runsConsul } from './guard.ts'
 import { healthOnceStarted } from './health.ts'
@@ -57,6 +59,7 @@ export async function goBack(session: Session, name: string, data: ServerData | 
     // A client agent whose API this command cannot use now would seem unhealthy afterwards too.
     const canAsk = plan.isServer || (await problem().catch(() => false)) !== false
     if (!isConsul) {
+      if (found !== undefined) await checkExecutable(plan, found.executable)
       await checkConsul(record, (await asUser(user, 'configuredPaths', launch)).configPaths)
       if (plan.isServer && data === 'old') {
         const servers = await health.get().then(({ servers }) => servers, ignore)
@@ -85,6 +88,17 @@ export async function goBack(session: Session, name: string, data: ServerData | 
   io.out(`${plan.unit} is Consul on ${plan.oldDir} again. Proconsul's data in ${plan.newDir} is kept.`)
   if (staysStopped) io.out(`It is stopped. Once all servers have gone back, start each: systemctl start ${plan.unit}`)
   return 0
+}
+
+/** Only the recorded executable becomes Consul again, and the unit may have been pointed at another since. */
+async function checkExecutable(plan: Plan, started: string): Promise<void> {
+  if (leadsThrough(started, plan.executable)) return
+  // The unit then gets the saved Consul mounted over the file behind all links.
+  if (files.needsPin(plan) && files.mayPin(plan) && fileIdOf(started) === fileIdOf(plan.executable)) return
+  if ((await asUser(plan.owner, 'identifyProgram', started)) !== 'proconsul') return
+  throw new Error(
+    `${plan.unit} starts ${started}, which would stay Proconsul: make that path a link to ${plan.executable}`,
+  )
 }
 
 async function checkConsul({ plan }: TakeOverRecord, configPaths: readonly string[]): Promise<void> {

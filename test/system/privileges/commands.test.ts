@@ -13,6 +13,7 @@ const SERVICE = `${OLD_DATA}
   printf '[Service]\\nUser=consul\\nExecStart=/usr/local/bin/consul agent -config-dir=/etc/consul.d\\n' \\
     >/etc/systemd/system/consul.service`
 const TAKE_OVER = `${CONSUL} migrate take-over -unit=consul`
+const GO_BACK = `${CONSUL} migrate go-back -unit=consul -data=old`
 const ownersIn = (path: string) => `find ${path}/ -printf '%u\\n' | sort -u`
 
 privilegeTest("migrate data copies no file that the data's owner cannot read", ({ sh, fails }) => {
@@ -134,4 +135,11 @@ privilegeTest("doctor's remedies give the agent's user only what is in its own d
 privilegeTest('a take-over returns to Consul although the old volume is full', ({ sh, fails }) => {
   sh(`mount -t tmpfs -o size=8m,mode=755 none /opt/consul; ${SERVICE}; cat /dev/zero >/opt/consul/filler || true`)
   assert.match(fails(TAKE_OVER), /Warning: Consul may lack.*Consul is stopped, as before/s)
+})
+
+privilegeTest('going back is refused if the unit would still start Proconsul', ({ sh, fails }) => {
+  sh(`${SERVICE}; ${TAKE_OVER}; ln -s ${CONSUL} /srv/next
+    sed -i s,/usr/local/bin/consul,/srv/next, /etc/systemd/system/consul.service`)
+  assert.match(fails(GO_BACK), /\/srv\/next, which would stay Proconsul/)
+  sh(`test -e /opt/consul/raft/peers.json; ln -sf /usr/local/bin/consul /srv/next; ${GO_BACK}; grep has-run /srv/next`)
 })
