@@ -139,7 +139,7 @@ test('the executable that is saved is the one that runs', () => {
   assert.equal(planOf(installed('old')).save, 'saved')
   assert.equal(planOf(installed('older')).save, 'process')
   assert.equal(planOf((facts) => installed()(set(facts, { agents: [] }))).save, 'nowhere')
-  assert.equal(planOf(installed()).install, undefined)
+  assert.equal(planOf(installed('old')).install, undefined)
 })
 
 test('the drop-in has only what the unit needs', () => {
@@ -214,4 +214,10 @@ test('a program that root starts is replaced only if it is known to be the agent
   assert.equal(decisionFor('other', true, [{ ...CONSUL, owner: { uid: 0, gid: 0 } }]), 'take-over')
   assert.equal(decisionFor('consul', true, []), 'take-over')
   assert.equal(decisionFor('script', false, []), 'take-over')
+})
+
+test('a running Consul that cannot be saved is killed only with -force', () => {
+  const facts = factsWith((each) => set(each.executable ?? {}, { fileId: 'new', proconsulVersion: '1' }))
+  assert.match(JSON.stringify(decide(facts)), /"refuse".*cannot be saved/)
+  assert.match(JSON.stringify(decide(facts, true)), /"take-over".*cannot be saved/)
 })

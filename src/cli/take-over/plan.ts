@@ -39,7 +39,8 @@ export function awaitsTakeOver(facts: Facts): boolean {
   return convertedAt === undefined || oldDir.changedAt > convertedAt
 }
 
-export function decide(facts: Facts): Decision {
+/** @param force turns the risks into warnings */
+export function decide(facts: Facts, force = false): Decision {
   const { service, record, launch, config, oldDir } = facts
   const { unit, loadState } = service
   const isAwaited = awaitsTakeOver(facts)
@@ -56,7 +57,8 @@ export function decide(facts: Facts): Decision {
   const reasons = [unitObstacles, executableObstacles, agentObstacles, directoryObstacles].flatMap((find) =>
     find(subject),
   )
-  const obstacles = reasons.filter((reason) => typeof reason === 'string')
+  const risks = force ? [] : risksOf(subject).map((risk) => risk && `${risk}. To go on anyway, pass -force`)
+  const obstacles = [...reasons, ...risks].filter((reason) => typeof reason === 'string')
   return obstacles.length > 0 ? { kind: 'refuse', reasons: obstacles } : { kind: 'take-over', plan: planFor(subject) }
 }
 
@@ -169,6 +171,15 @@ function directoryObstacles({ agents, oldDir, newDir }: Subject): Obstacles {
   ]
 }
 
+function risksOf(subject: Subject): Obstacles {
+  const { launch } = subject
+  return [
+    ownAgent(subject) !== undefined &&
+      saveFrom(subject) === 'nowhere' &&
+      `the running Consul cannot be saved, so a failure would leave no agent: install it as ${savedExecutable(launch.executable)}`,
+  ]
+}
+
 function planFor(subject: Subject): Plan {
   const { service, launch, config, executable, self, oldDir, newDir } = subject
   const { unit, directives, systemdVersion } = service
@@ -224,6 +235,7 @@ function warningsFor(subject: Subject): Obstacles {
   const { launch, executable, oldDir, newDir } = subject
   const isReplaced = executable?.proconsulVersion === undefined
   return [
+    ...risksOf(subject),
     subject.config.forgetsTokens &&
       ownAgent(subject) !== undefined &&
       'without acl.enable_token_persistence, tokens from "consul acl set-agent-token" are lost, as in any restart. If you have set any, put them into the configuration first',

@@ -38,7 +38,7 @@ export async function takeOver(session: Session, unit: string, request: Request,
   if (!isDryRun && isSystemdRunning()) await systemctl('daemon-reload')
   if (!isDryRun) await guardEarlierTakeOvers(io)
   const facts = await inspect(unit, request, session.host)
-  const decision = decide(facts)
+  const decision = decide(facts, session.force)
   if (decision.kind === 'refuse') return fail(io, refusal(decision.reasons))
   const { record, launch } = facts
   if (decision.kind === 'take-over') {
