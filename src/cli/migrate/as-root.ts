@@ -2,7 +2,7 @@
  * Converts a data directory for a command that runs as root. The old one is read with the rights of the user who owns
  * the data, so a link in it gives that user nothing more.
  */
-import { chmodSync, chownSync, lstatSync, readdirSync, statSync } from 'node:fs'
+import { chmodSync, chownSync, lstatSync, readdirSync } from 'node:fs'
 import { basename, dirname, resolve } from 'node:path'
 import {
   checkTarget,
@@ -68,13 +68,22 @@ export function userOfData(path: string): User | undefined {
 }
 
 /** Who has written the data. An agent that runs as root may have another user's directory, and the reverse. */
-function authorOf({ path, stats }: Handle): FileOwner {
+function authorOf(directory: Handle): FileOwner {
+  const { path, stats } = directory
   const entries = (attempt(() => readdirSync(path)) ?? []).filter((name) => KNOWN_NAMES.has(name))
-  const owners = entries.flatMap((name) =>
-    [lstatSync, statSync].flatMap((stat) => attempt(() => stat(`${path}/${name}`)) ?? []),
-  )
+  const owners = entries.flatMap((name) => attempt(() => ownerOfEntry(directory, name)) ?? [])
   const users = owners.filter(({ uid }) => uid !== 0)
   return users.find(({ uid }) => uid === stats.uid) ?? users[0] ?? (owners.length > 0 ? ROOT : stats)
+}
+
+/** Only root's links count as their targets: a user could point one at the files of a third. */
+function ownerOfEntry({ path, realPath }: Handle, name: string): FileOwner {
+  const entry = lstatSync(`${path}/${name}`)
+  if (!entry.isSymbolicLink() || entry.uid !== 0) return entry
+  const { linkOwners, missing, stats, close } = pinPath(`${realPath}/${name}`)
+  close()
+  const [uid] = linkOwners
+  return uid !== undefined ? { uid, gid: 0 } : missing.length > 0 ? entry : stats
 }
 
 /** Root reads a directory that another user may change only if the copy stays root's. */

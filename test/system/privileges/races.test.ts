@@ -1,0 +1,22 @@
+/** The agent's user gains nothing by a change between two of root's system calls, or from a process that root starts. */
+import assert from 'node:assert/strict'
+import { ROOT } from '../../support/process.ts'
+import { AS_AGENT, privilegeTest } from './machine.ts'
+
+/** A command that runs `code` with the exports of a module as `module`. Before that, `patch` may change `fs`. */
+const withModule = (path: string, patch: string, code: string) => `${process.execPath} --input-type=module <<'END'
+import fs from 'node:fs'
+import { syncBuiltinESMExports } from 'node:module'
+const module = await import('${ROOT}/src/cli/${path}')
+const real = { ...fs }
+${patch}
+syncBuiltinESMExports()
+${code}
+END`
+
+privilegeTest("a link that appears late does not make a third user the data's reader", ({ sh }) => {
+  sh(`install -d -o 54321 /srv/third; ${AS_AGENT} ln -s /srv/third /opt/consul/raft`)
+  const hideLink = `fs.lstatSync = (path) => real.lstatSync(path.replace(/raft$/, 'gone'))`
+  const reader = sh(withModule('migrate/as-root.ts', hideLink, `console.log(module.userOfData('/opt/consul').uid)`))
+  assert.equal(reader, sh('id -u consul'))
+})
