@@ -111,6 +111,8 @@ export interface Executable {
 export interface OldDirectory extends OldData {
   /** The user with whose rights it is read. */
   user: User
+  /** The operator has given its path as an argument. */
+  isGiven: boolean
 }
 
 export interface NewDirectory {

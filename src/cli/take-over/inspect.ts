@@ -179,7 +179,7 @@ async function findOldDir(
     const isNamedByRoot = path === given || USUAL_DATA_DIRS.includes(path)
     const owner = (isNamedByRoot && attempt(() => userOfData(path))) || agentUser
     const user = [0, owner.uid].includes(agentUser.uid) ? agentUser : owner
-    return { ...(await asUser(user, 'inspectOldDir', path)), user }
+    return { ...(await asUser(user, 'inspectOldDir', path)), user, isGiven: path === given }
   }
   if (given !== undefined) return inspectOldDir(given)
   const inUse = running?.product === 'consul' ? running.dataDir : undefined

@@ -66,6 +66,7 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
       bytes: 1e6,
       device: 1,
       user: OWNER,
+      isGiven: false,
     },
     newDir: { path: '/var/lib/proconsul', content: 'nothing', freeBytes: 1e9, device: 1 },
     unprivilegedPortMin: 1024,
@@ -220,4 +221,13 @@ test('a running Consul that cannot be saved is killed only with -force', () => {
   const facts = factsWith((each) => set(each.executable ?? {}, { fileId: 'new', proconsulVersion: '1' }))
   assert.match(JSON.stringify(decide(facts)), /"refuse".*cannot be saved/)
   assert.match(JSON.stringify(decide(facts, true)), /"take-over".*cannot be saved/)
+})
+
+test("another user's data is taken only if the operator names it", () => {
+  const decisionFor = (uid: number, groups: number[], isGiven: boolean) =>
+    decide(factsWith((facts) => set(facts.oldDir ?? {}, { user: { uid, gid: uid, groups }, isGiven }))).kind
+  assert.equal(decisionFor(1000, [1000], false), 'refuse')
+  assert.equal(decisionFor(1000, [1000], true), 'take-over')
+  assert.equal(decisionFor(1000, [], false), 'take-over')
+  assert.equal(decisionFor(0, [0], false), 'take-over')
 })

@@ -172,8 +172,14 @@ function directoryObstacles({ agents, oldDir, newDir }: Subject): Obstacles {
 }
 
 function risksOf(subject: Subject): Obstacles {
-  const { launch } = subject
+  const { launch, oldDir } = subject
+  const { uid, groups = [] } = oldDir.user
+  // An ID without an account, and so without groups, is what a removed package leaves behind.
+  const isOtherUsers = ![0, launch.owner?.uid].includes(uid) && groups.length > 0
   return [
+    isOtherUsers &&
+      !oldDir.isGiven &&
+      `${oldDir.path} has the data and tokens of user ${uid}: if they are this agent's, give that directory as an argument`,
     ownAgent(subject) !== undefined &&
       saveFrom(subject) === 'nowhere' &&
       `the running Consul cannot be saved, so a failure would leave no agent: install it as ${savedExecutable(launch.executable)}`,
