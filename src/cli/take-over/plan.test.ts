@@ -114,6 +114,7 @@ suite('a take-over is refused', () => {
       /which the agent's user can replace/,
       (facts) => [set(facts, { agents: [CONSUL, OTHER] }), set(facts.executable ?? {}, { isReplaceable: true })],
     ],
+    [/is Proconsul, but .* fails/, (facts) => set(facts.executable ?? {}, { kind: 'proconsul' })],
     [/Proconsul 0, and this/, (facts) => set(facts.executable ?? {}, { proconsulVersion: '0' })],
   ]
   for (const [reason, edit] of cases) {

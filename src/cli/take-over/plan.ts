@@ -97,6 +97,9 @@ function unitObstacles({ service: { unit, directives }, launch, executable, self
     isEnabled(directives, 'DynamicUser') && `${unit} has DynamicUser=yes, so a new directory has no fixed owner`,
     otherRoot && `${unit} has ${otherRoot}, so its files are not this machine's`,
     launch.owner === undefined && `the user or group of ${unit} does not exist`,
+    executable?.kind === 'proconsul' &&
+      version === undefined &&
+      `${launch.executable} is Proconsul, but "${launch.executable} version" fails for the service's user`,
     version !== undefined &&
       version !== self.version &&
       `${launch.executable} is Proconsul ${version}, and this command is ${self.version}: install one version first`,
