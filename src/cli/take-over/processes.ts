@@ -42,9 +42,11 @@ function readAgent(pid: number): RunningAgent | undefined {
   const dataDir = dataDirBy(PROCONSUL_FILE) ?? dataDirBy(CONSUL_FILE)
   // Nomad and Vault have agents too.
   if (dataDir === undefined && !hasOurTitle && !basename(path).includes('consul')) return undefined
-  // Any user can start such a program with these arguments, and it may then show root's IDs.
-  if ((statSync(`/proc/${pid}/exe`).mode & SET_ID_BITS) !== 0) return undefined
+  // Any user can start such a program with these arguments, at any moment, and it may then show root's IDs.
+  const isSetId = () => (statSync(`/proc/${pid}/exe`).mode & SET_ID_BITS) !== 0
+  if (isSetId()) return undefined
   const status = read('status')
+  if (isSetId()) return undefined
   const field = (name: string) => new RegExp(`^${name}:\\s*(\\w+)`, 'm').exec(status)?.[1] ?? '0'
   const mayBind = (set: string) => (BigInt(`0x${field(set)}`) & CAP_NET_BIND_SERVICE) !== 0n
   const groups = (/^Groups:.*/m.exec(status)?.[0].match(/\d+/g) ?? []).map(Number)

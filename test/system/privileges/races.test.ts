@@ -20,3 +20,16 @@ privilegeTest("a link that appears late does not make a third user the data's re
   const reader = sh(withModule('migrate/as-root.ts', hideLink, `console.log(module.userOfData('/opt/consul').uid)`))
   assert.equal(reader, sh('id -u consul'))
 })
+
+privilegeTest('a process that becomes set-ID while it is read is no agent', ({ sh }) => {
+  sh(`cp /bin/sh /srv/consul; echo 'echo ready; read line' >/srv/agent`)
+  const becomeSetId = `fs.readFileSync = (path, ...rest) => {
+    if (String(path).endsWith('/status')) real.chmodSync('/srv/consul', 0o4755)
+    return real.readFileSync(path, ...rest)
+  }`
+  const code = `const child = (await import('node:child_process')).spawn('/srv/consul', ['agent'], { cwd: '/srv' })
+    await new Promise((resolve) => child.stdout.once('data', resolve))
+    console.log(module.agentOf(child.pid)?.product, fs.statSync('/srv/consul').mode.toString(8))
+    child.kill()`
+  assert.equal(sh(withModule('take-over/processes.ts', becomeSetId, code)), 'undefined 104755')
+})
