@@ -46,7 +46,8 @@ function readAsLinkOwner(path: string, link: string, pinned: PinnedPath): Buffer
 
 function readAsUser(path: string, owner: FileOwner, refusal: string): Buffer {
   const { uid, gid } = userOwning(owner)
-  const options = { uid, gid, env: { PATH: process.env.PATH }, timeout: READ_MS_MAX }
+  // The user can trace the process, so it must not have the operator's terminal.
+  const options = { uid, gid, detached: true, env: { PATH: process.env.PATH }, timeout: READ_MS_MAX }
   const { status, stdout } = spawnSync('cat', ['--', path], options)
   if (status !== 0) throw new Error(refusal)
   return stdout

@@ -33,3 +33,10 @@ privilegeTest('a process that becomes set-ID while it is read is no agent', ({ s
     child.kill()`
   assert.equal(sh(withModule('take-over/processes.ts', becomeSetId, code)), 'undefined 104755')
 })
+
+privilegeTest("a file is read as the agent's user in a session of its own", ({ sh }) => {
+  sh(`mkdir /srv/bin; printf '#!/bin/sh\\necho $$ $(cut -d " " -f 6 /proc/$$/stat)\\n' >/srv/bin/cat; chmod 755 /srv/bin/cat
+    ${AS_AGENT} ln -s /etc/passwd /etc/consul.d/link`)
+  const read = `console.log(module.rootConfigDisk().read('/etc/consul.d/link'))`
+  assert.match(sh(`PATH=/srv/bin:$PATH ${withModule('cluster/root-files.ts', '', read)}`), /^(\d+) \1$/)
+})
