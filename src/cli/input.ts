@@ -7,6 +7,8 @@ import { bytesFromText } from '../base/text/text.ts'
 import { checkedToken } from '../client/credentials.ts'
 import type { Io } from './command.ts'
 
+const readPath = (path: string): Uint8Array => readFileSync(Buffer.from(bytesFromText(path)))
+
 /** An input file or stdin could not be read. */
 export class InputError extends Error {
   override name = 'InputError'
@@ -33,8 +35,8 @@ export function readTokenArgument(io: Io, text: string): string {
  * @param errorPrefix prefix of the message if the file cannot be read; "" for none
  * @throws InputError
  */
-export function readTextFile(path: string, errorPrefix = ''): string {
-  return decodeText(readFileBytes(path, errorPrefix), path)
+export function readTextFile(path: string, errorPrefix = '', read = readPath): string {
+  return decodeText(readFileBytes(path, errorPrefix, read), path)
 }
 
 /** Refuses a legacy encoding: its letters would be stored as replacement characters, and the code page is unknown. */
@@ -60,9 +62,9 @@ export function readArgument(text: string, io: Io): Uint8Array<ArrayBuffer> {
  * @param errorPrefix prefix of the error message
  * @throws InputError
  */
-export function readFileBytes(path: string, errorPrefix: string): Uint8Array<ArrayBuffer> {
+export function readFileBytes(path: string, errorPrefix: string, read = readPath): Uint8Array<ArrayBuffer> {
   try {
-    return Uint8Array.from(readFileSync(Buffer.from(bytesFromText(path))))
+    return Uint8Array.from(read(path))
   } catch (error) {
     throw new InputError(`${errorPrefix && `${errorPrefix}: `}${openError(error, path)}`, { cause: error })
   }

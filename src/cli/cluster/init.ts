@@ -10,6 +10,7 @@ import { ownAddresses } from '../../agent/enrollment/servers.ts'
 import { uuid } from '../../base/random.ts'
 import { certificateBlocks } from '../../base/text/pem.ts'
 import type { Host } from '../../host/host.ts'
+import { isRoot } from '../../host/process/accounts.ts'
 import { makeAgentCa } from '../../host/x509/agent-ca.ts'
 import { certificatesIn } from '../../host/x509/der.ts'
 import { pemOfKey } from '../../host/x509/keys.ts'
@@ -20,6 +21,7 @@ import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { readTextFile } from '../input.ts'
 import { signerOf } from '../signing.ts'
 import { MACHINE_FLAGS, type Machine } from './machine.ts'
+import { readNamedFile } from './root-files.ts'
 import { reportFiles, setUpMachine } from './setup.ts'
 
 type Authority = Pick<Trust, 'Roots' | 'Chain'> & { key: string }
@@ -116,8 +118,9 @@ async function newAuthority(host: Host): Promise<Authority> {
 }
 
 function adoptedAuthority({ tls }: RuntimeConfig, caFile: string, keyFile: string): Authority {
-  const text = readTextFile(caFile, 'Error reading CA')
-  const { certificate, key } = signerOf(text, readTextFile(keyFile, 'Error reading CA key'))
+  const read = isRoot() ? readNamedFile : undefined
+  const text = readTextFile(caFile, 'Error reading CA', read)
+  const { certificate, key } = signerOf(text, readTextFile(keyFile, 'Error reading CA key', read))
   const trusted = tls.internalRpc.options.ca
   try {
     makeTrustStore(trusted).verify(certificatesIn(text), { usage: 'any' })

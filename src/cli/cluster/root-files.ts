@@ -53,6 +53,11 @@ function readAsUser(path: string, owner: FileOwner, refusal: string): Buffer {
   return stdout
 }
 
+/** Reads a file that the operator has named. A descriptor of this process, such as a pipe, has no path to check. */
+export function readNamedFile(path: string): Buffer {
+  return /^\/(dev\/stdin|(dev|proc\/self)\/fd\/\d+)$/.test(path) ? readFileSync(path) : readAsRoot(path)
+}
+
 /** The configuration is read by paths without links, so this remembers to which of them a user's link has led. */
 export function rootConfigDisk(): ConfigDisk {
   const misled = new Map<string, PinnedPath>()

@@ -143,3 +143,20 @@ privilegeTest('going back is refused if the unit would still start Proconsul', (
   assert.match(fails(GO_BACK), /\/srv\/next, which would stay Proconsul/)
   sh(`test -e /opt/consul/raft/peers.json; ln -sf /usr/local/bin/consul /srv/next; ${GO_BACK}; grep has-run /srv/next`)
 })
+
+privilegeTest("cluster init -adopt follows no link of the agent's user to root's key", ({ sh, fails }) => {
+  const adopt = `${INIT} -adopt -ca=/srv/consul-agent-ca.pem`
+  sh(`cd /srv; ${CONSUL} tls ca create; ${CONSUL} tls cert create -server; chmod 644 dc1-*; chmod 600 consul-agent-ca-key.pem
+    ${AS_AGENT} ln -s /srv/consul-agent-ca-key.pem /opt/consul/key.pem
+    echo 'server = true  data_dir = "/opt/consul"  bind_addr = "127.0.0.1"  encrypt = "'$(${CONSUL} keygen)'"
+      acl { enabled = true  default_policy = "deny" }
+      tls {
+        defaults {
+          ca_file = "/srv/consul-agent-ca.pem"  verify_incoming = true  verify_outgoing = true
+          cert_file = "/srv/dc1-server-consul-0.pem"  key_file = "/srv/dc1-server-consul-0-key.pem"
+        }
+        internal_rpc { verify_server_hostname = true }
+      }' >/etc/consul.d/consul.hcl`)
+  assert.match(fails(`${adopt} -ca-key=/opt/consul/key.pem`), /Error reading CA key.*a link of user/)
+  sh(`cat /srv/consul-agent-ca-key.pem | ${adopt} -ca-key=/dev/stdin`)
+})
