@@ -96,6 +96,8 @@ export interface Executable {
   kind: ProgramKind
   /** The agent's user can put another file at its path. */
   isReplaceable: boolean
+  /** It is a link to a file that the agent's user can replace, and would be saved as that link. */
+  isTargetReplaceable: boolean
   /** The running agent's executable is Consul, and no user could change it who cannot also change this file. */
   mayCopyRunning: boolean
   /** Undefined if there is no such file. */

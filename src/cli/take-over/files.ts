@@ -61,7 +61,7 @@ export function needsPin({ unit, executable, install }: Plan): boolean {
 
 /** systemd mounts the saved Consul as root, so the agent's user must have no say in either path. */
 export function mayPin({ executable, owner }: Plan): boolean {
-  return !isReplaceableBy(owner, executable)
+  return ![executable, savedExecutable(executable)].some((path) => isReplaceableBy(owner, path))
 }
 
 /**

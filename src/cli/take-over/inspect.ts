@@ -91,7 +91,7 @@ export async function inspect(name: string, request: Request, host: Host): Promi
     config,
     runningConfig: hasOtherArgs ? await load(running).catch(() => undefined) : undefined,
     settingsChangedAt: attempt(() => statSync(settingsFile(unit)).mtimeMs),
-    executable: launch && (await inspectExecutable(launch, user, running)),
+    executable: launch && (await inspectExecutable(launch, user, running, agents)),
     self: findSelf(),
     oldDir: await findOldDir(request.oldDir, configured ?? record?.plan.oldDir, running, user),
     newDir: inspectNewDir(request.newDir ?? defaultDataDir(unit)),
@@ -124,6 +124,7 @@ async function inspectExecutable(
   { executable: path }: Launch,
   user: User,
   running: RunningAgent | undefined,
+  agents: readonly RunningAgent[],
 ): Promise<Executable> {
   const output = (program: string, ...args: string[]) => runProgram(program, args).catch(() => '')
   const [kind, dpkg, rpm] = await Promise.all([
@@ -133,6 +134,10 @@ async function inspectExecutable(
   ])
   const [fileId, savedFileId] = [fileIdOf(path), fileIdOf(savedExecutable(path))]
   const runsAnotherFile = running?.product === 'consul' && ![fileId, savedFileId].includes(running.fileId)
+  const isTargetReplaceable = isReplaceableBy(user, path)
+  const isShared = agents.some((agent) => agent.unit !== running?.unit && agent.unit !== '' && agent.fileId === fileId)
+  // systemd mounts the saved file for the other units as root, so it must not be that link.
+  const needsCopy = runsAnotherFile || (running?.product === 'consul' && isShared && isTargetReplaceable)
   const version = kind === 'proconsul' ? await runProgram(path, ['version'], user).catch(() => '') : ''
   return {
     kind,
@@ -140,7 +145,8 @@ async function inspectExecutable(
     savedFileId,
     // A link at the path itself is replaced, so its target does not count.
     isReplaceable: isReplaceableBy(user, stagedExecutable(path)),
-    mayCopyRunning: runsAnotherFile && mayCopyExecutable(running, path),
+    isTargetReplaceable,
+    mayCopyRunning: needsCopy && mayCopyExecutable(running, path),
     proconsulVersion: /^Proconsul v(\S+)/m.exec(version)?.[1],
     package: /^([^\s:]+): /m.exec(dpkg)?.[1] ?? (rpm || undefined),
   }

@@ -54,6 +54,7 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
       savedFileId: undefined,
       package: undefined,
       isReplaceable: false,
+      isTargetReplaceable: false,
       mayCopyRunning: false,
     },
     self: { path: '/usr/bin/consul', install: 'link', version: '1' },
@@ -231,4 +232,13 @@ test("another user's data is taken only if the operator names it", () => {
   assert.equal(decisionFor(1000, [1000], true), 'take-over')
   assert.equal(decisionFor(1000, [], false), 'take-over')
   assert.equal(decisionFor(0, [0], false), 'take-over')
+})
+
+test("a link into the user's directory is not saved for another agent", () => {
+  const linked = (mayCopyRunning: boolean) => (facts: Facts) => [
+    set(facts, { agents: [CONSUL, OTHER] }),
+    set(facts.executable ?? {}, { isTargetReplaceable: true, mayCopyRunning }),
+  ]
+  assert.equal(decide(factsWith(linked(false))).kind, 'refuse')
+  assert.partialDeepStrictEqual(planOf(linked(true)), { save: 'process', sharingUnits: ['other.service'] })
 })

@@ -125,7 +125,7 @@ function executableObstacles(subject: Subject): Obstacles {
     launch.isWrapped &&
       !isVerbatim(launch.workingDirectory) &&
       `a unit cannot name the agent's working directory, ${JSON.stringify(launch.workingDirectory)}: start it in another`,
-    executable?.isReplaceable &&
+    (executable?.isReplaceable || (executable?.isTargetReplaceable && saveFrom(subject) !== 'process')) &&
       sharing !== undefined &&
       `${sharing} also runs ${launch.executable}, which the agent's user can replace: give its directories to root`,
   ]
@@ -257,6 +257,7 @@ function warningsFor(subject: Subject): Obstacles {
       `${launch.executable} belongs to the package ${executable.package}, whose next upgrade would put Consul back. Hold that package, or install Proconsul's package instead`,
     isReplaced &&
       executable?.fileId !== undefined &&
+      executable.fileId !== ownAgent(subject)?.fileId &&
       saveFrom(subject) === 'process' &&
       `${launch.executable} is not the file that Consul runs from. It is replaced, and the running one is saved as ${savedExecutable(launch.executable)}`,
   ]

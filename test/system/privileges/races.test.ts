@@ -40,3 +40,9 @@ privilegeTest("a file is read as the agent's user in a session of its own", ({ s
   const read = `console.log(module.rootConfigDisk().read('/etc/consul.d/link'))`
   assert.match(sh(`PATH=/srv/bin:$PATH ${withModule('cluster/root-files.ts', '', read)}`), /^(\d+) \1$/)
 })
+
+privilegeTest("a saved Consul that links into the user's directory is not mounted", ({ sh }) => {
+  sh('touch /srv/consul /opt/consul/consul; ln -s /opt/consul/consul /srv/consul.before-proconsul')
+  const plan = `{ unit: 'consul.service', executable: '/srv/consul', owner: fs.statSync('/opt/consul') }`
+  assert.equal(sh(withModule('take-over/files.ts', '', `console.log(module.pinConsul(${plan}))`)), 'false')
+})
