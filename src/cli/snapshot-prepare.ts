@@ -8,6 +8,7 @@ import { makeData } from '../host/disk/new-data.ts'
 import { isRoot } from '../host/process/accounts.ts'
 import type { Io } from './command.ts'
 import { interruptible } from './interrupt.ts'
+import { shellWord } from './kv/display.ts'
 
 /** @throws Error if the archive is bad, the directory is not empty, or a signal arrives; nothing is left behind then */
 export async function prepareDataDir(
@@ -50,7 +51,7 @@ export function reportPrepared(io: Io, dataDir: string, { id, takeover }: Prepar
   }
   io.out(`Prepared ${dataDir} from the snapshot (seed ${id})`)
   if (isRoot() && statSync(dataDir).uid === 0)
-    io.out(`The files belong to root. If the agent runs as another user, run: chown -R USER: ${dataDir}`)
+    io.out(`The files belong to root. If the agent runs as another user, run: chown -R USER: ${shellWord(dataDir)}`)
   io.out('Start this server with its usual configuration, and then the others with empty data directories.')
   io.out('With bootstrap_expect, the cluster starts once that many servers have joined.')
   io.out('Without it, the cluster waits for a majority of the known servers, unless you start one with -bootstrap.')

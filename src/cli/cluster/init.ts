@@ -19,6 +19,7 @@ import type { NodeClaim, Trust } from '../../model/cluster/enrollment.ts'
 import { command, fail } from '../command.ts'
 import { boolFlag, stringFlag } from '../flag-kinds.ts'
 import { readTextFile } from '../input.ts'
+import { shellPath } from '../kv/display.ts'
 import { signerOf } from '../signing.ts'
 import { MACHINE_FLAGS, type Machine } from './machine.ts'
 import { readNamedFile } from './root-files.ts'
@@ -83,7 +84,7 @@ const nextSteps = (tokenFile: string) => [
   '',
   'Then create a token for each further machine, with -server for a server:',
   '',
-  `    consul cluster token create -token-file=${tokenFile}`,
+  `    consul cluster token create -token-file=${shellPath(tokenFile)}`,
   '',
   'That file holds the management token, which has full access. Keep a copy of it in a safe place.',
 ]

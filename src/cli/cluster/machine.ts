@@ -26,6 +26,7 @@ import { parseCertificate } from '../../host/x509/parse.ts'
 import { type NodeClaim, type NodeRole, nodeNameProblem } from '../../model/cluster/enrollment.ts'
 import type { Io } from '../command.ts'
 import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
+import { shellPath } from '../kv/display.ts'
 import {
   CONSUL_FILE,
   ConfigDirectory,
@@ -296,7 +297,7 @@ export class Machine {
     const hasUnit = this.configDir === SYSTEM_CONFIG_DIR && existsSync('/run/systemd/system')
     const isRestart = existsSync(join(this.configDir, OVERRIDING_FILE)) && this.#hadCredentials()
     if (hasUnit) return isRestart ? 'sudo systemctl restart consul' : 'sudo systemctl enable --now consul'
-    return `consul agent -config-dir=${this.configDir}`
+    return `consul agent -config-dir=${shellPath(this.configDir)}`
   }
 
   #requireSame({ Role, Node }: NodeClaim, role: NodeRole, node: string): void {

@@ -18,6 +18,7 @@ import { isSea } from 'node:sea'
 import { messageOf } from '../../base/message-of.ts'
 import { fail } from '../command.ts'
 import type { Io } from '../command-types.ts'
+import { singleQuoted } from '../kv/display.ts'
 
 /** `complete` is a bash builtin; zsh needs its completion system and bashcompinit loaded first. */
 const ZSH_PREREQUISITES = [
@@ -69,8 +70,8 @@ function shellsOf(home: string, command: string): Shell[] {
   return found
 }
 
-/** Quotes text as one shell word. */
-const quoted = (text: string) => (/[^\w/.-]/.test(text) ? `'${text.replaceAll("'", "'\\''")}'` : text)
+/** Not `shellWord`: an entry must stay the same to be found again, and fish has no `$'...'`. */
+const quoted = (text: string) => (/[^\w/.-]/.test(text) ? singleQuoted(text) : text)
 
 /** @param before prerequisite lines, which are added if missing and left in place on uninstall */
 function lines(path: string, line: string, before: readonly string[] = []): Shell {

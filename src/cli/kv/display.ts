@@ -4,6 +4,7 @@
  */
 import { quoteGo } from '../../base/go/quote.ts'
 import { bytesFromText, textFromBytes } from '../../base/text/text.ts'
+import { isWindows } from '../../host/process/platform/os.ts'
 
 /** Control and format characters, such as ESC and bidirectional overrides, and bytes that are not UTF-8. */
 const UNPRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} \t]/gu
@@ -45,13 +46,21 @@ export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
 
+export const singleQuoted = (text: string) => `'${text.replaceAll("'", "'\\''")}'`
+
 /** Quotes a word of a suggested command, so that pasting it into a POSIX shell passes exactly this text. */
 export function shellWord(text: string): string {
   if (/^[\w@%+=:,./-]+$/.test(text)) return text
-  if (escapeText(text) === text && !text.includes('\t')) return `'${text.replaceAll("'", "'\\''")}'`
+  if (escapeText(text) === text && !text.includes('\t')) return singleQuoted(text)
   const escaped = Array.from(bytesFromText(text), (byte) => {
     const char = String.fromCharCode(byte)
     return /[\w./-]/.test(char) ? char : `\\x${byte.toString(16).padStart(2, '0')}`
   })
   return `$'${escaped.join('')}'`
+}
+
+/** A path in a suggested command. On Windows it has backslashes, and cmd.exe knows no single quotes. */
+export function shellPath(path: string): string {
+  if (!isWindows) return shellWord(path)
+  return /^[\w:\\/.~-]+$/.test(path) ? path : `"${path}"`
 }

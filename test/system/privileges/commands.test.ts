@@ -160,3 +160,9 @@ privilegeTest("cluster init -adopt follows no link of the agent's user to root's
   assert.match(fails(`${adopt} -ca-key=/opt/consul/key.pem`), /Error reading CA key.*a link of user/)
   sh(`cat /srv/consul-agent-ca-key.pem | ${adopt} -ca-key=/dev/stdin`)
 })
+
+privilegeTest('printed commands quote their paths', ({ sh }) => {
+  const printed = sh(`${INIT} -config-dir='/srv/a b' -data-dir=/srv/data`)
+  assert.match(printed, /-config-dir='\/srv\/a b'.*-token-file='\/srv\/a b\//s)
+  assert.match(sh(`${CONSUL} snapshot restore -data-dir='/srv/c d' /mnt/backup.snap`), /USER: '\/srv\/c d'/)
+})
