@@ -2,10 +2,10 @@
 import { realpathSync, statSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
+import { CONVERTED_DATA_DIR, USUAL_DATA_DIRS } from '../../host/consul-data/usual-dirs.ts'
 import { isMisled, pinPath } from '../../host/disk/pinned-path.ts'
+import { isReplaceableBy } from '../../host/disk/replaceable.ts'
 import type { User } from '../../host/process/accounts.ts'
-import { isReplaceableBy } from '../take-over/executable.ts'
-import { DEFAULT_UNIT, defaultDataDir, USUAL_DATA_DIRS } from '../take-over/paths.ts'
 import { shell } from './finding.ts'
 
 /**
@@ -19,7 +19,7 @@ export function chownCommand(user: User, chown: string, path: string, named: rea
   pinned.close()
   const { realPath } = pinned
   if (isMisled(pinned) || pinned.missing.length > 0) return undefined
-  const known = [...named, ...USUAL_DATA_DIRS, defaultDataDir(DEFAULT_UNIT)]
+  const known = [...named, ...USUAL_DATA_DIRS, CONVERTED_DATA_DIR]
     .filter((each) => attempt(() => isReplaceableBy(user, each)) === false)
     .map((each) => attempt(() => realpathSync(each)))
   const isAgents = (each: string) => known.includes(each) || statSync(each).uid === user.uid

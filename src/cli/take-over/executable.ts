@@ -4,7 +4,6 @@
  */
 import {
   closeSync,
-  constants,
   copyFileSync,
   fchmodSync,
   fsyncSync,
@@ -20,8 +19,7 @@ import {
 import { basename, dirname, join, resolve } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
 import { fileIdOf } from '../../host/consul-data/process-files.ts'
-import { pinPath, withTrusted } from '../../host/disk/pinned-path.ts'
-import { groupsOf, type User } from '../../host/process/accounts.ts'
+import { withTrusted } from '../../host/disk/pinned-path.ts'
 import { syncFolder } from '../../host/process/platform/files.ts'
 import { UNFINISHED } from '../as-user/data.ts'
 import type { Plan } from './facts.ts'
@@ -32,17 +30,6 @@ const PROGRAM_MODE = 0o755
 
 /** A dangling link counts too. */
 const exists = (path: string) => attempt(() => lstatSync(path)) !== undefined
-
-/** Whether that user can make the path lead to another file. */
-export function isReplaceableBy({ uid, gid, groups = groupsOf(uid) }: User, path: string): boolean {
-  if (uid === 0) return false
-  const { searched, close } = pinPath(path)
-  close()
-  return searched.some((directory) => {
-    const isInGroup = [gid, ...groups].includes(directory.gid)
-    return directory.uid === uid || (directory.mode & (isInGroup ? constants.S_IWGRP : constants.S_IWOTH)) !== 0
-  })
-}
 
 /** Whether `path` is that directory entry, or a chain of links that includes it. */
 export function leadsThrough(path: string, entry: string): boolean {

@@ -7,13 +7,14 @@ import { PROCONSUL_VERSION } from '../../agent/config/version.ts'
 import { attempt } from '../../base/attempt.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { fileIdOf } from '../../host/consul-data/process-files.ts'
+import { USUAL_DATA_DIRS } from '../../host/consul-data/usual-dirs.ts'
+import { isReplaceableBy } from '../../host/disk/replaceable.ts'
 import type { Host } from '../../host/host.ts'
 import { NOBODY, type User } from '../../host/process/accounts.ts'
 import { identifyProgram } from '../as-user/program.ts'
 import { asUser } from '../as-user/run.ts'
 import { userOfData } from '../migrate/as-root.ts'
 import { inspectNewDir } from './directories.ts'
-import { isReplaceableBy } from './executable.ts'
 import type {
   AgentSettings,
   Executable,
@@ -32,7 +33,6 @@ import {
   savedExecutable,
   settingsFile,
   stagedExecutable,
-  USUAL_DATA_DIRS,
 } from './paths.ts'
 import { awaitsTakeOver, ownAgent } from './plan.ts'
 import { runningAgents } from './processes.ts'

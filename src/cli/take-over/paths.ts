@@ -1,4 +1,5 @@
 /** The files of a take-over. The package's scripts (scripts/package) know these names too. */
+import { CONVERTED_DATA_DIR } from '../../host/consul-data/usual-dirs.ts'
 
 export const DEFAULT_UNIT = 'consul.service'
 /** Has a directory for each unit, with the record of its take-over. */
@@ -7,14 +8,12 @@ export const RECORDS = '/var/lib/proconsul-take-over'
 export const LOCK_FOLDER = '/run/proconsul-take-over'
 /** Where the packages install the executable. */
 export const PACKAGED_EXECUTABLE = '/usr/bin/consul'
-/** The data directories of HashiCorp's and Debian's packages. */
-export const USUAL_DATA_DIRS = ['/opt/consul', '/var/lib/consul']
 
 /** A machine may run several agents, so the paths of other units carry the unit's name. */
 const suffixOf = (unit: string) =>
   unit === DEFAULT_UNIT ? '' : `-${unit.replace(/\.service$/, '').replaceAll(/[^\w.-]/g, '-')}`
 
-export const defaultDataDir = (unit: string) => `/var/lib/proconsul${suffixOf(unit)}`
+export const defaultDataDir = (unit: string) => CONVERTED_DATA_DIR + suffixOf(unit)
 export const settingsFile = (unit: string) => `/etc/default/proconsul${suffixOf(unit)}`
 
 /** The template of an instance, whose drop-ins apply to it too. Any other unit is its own. */
