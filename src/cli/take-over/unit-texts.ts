@@ -117,7 +117,9 @@ export function keepingOwners(directives: readonly Directive[]): string[] {
     // The name of a link may follow a colon.
     const paths = words.map((word) => `-${parent}/${word.split(':')[0]}`)
     if (paths.length === 0) return []
-    return hasFileSandbox(directives) ? [`${key}=`, directive('ReadWritePaths', ...paths)] : [`${key}=`]
+    return hasFileSandbox(directives)
+      ? [`${key}=`, ...paths.map((path) => directive('ReadWritePaths', path))]
+      : [`${key}=`]
   })
 }
 
