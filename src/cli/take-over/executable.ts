@@ -4,22 +4,22 @@
  */
 import {
   closeSync,
-  constants,
   copyFileSync,
   fchmodSync,
   fsyncSync,
   linkSync,
   lstatSync,
   openSync,
+  readlinkSync,
+  realpathSync,
   renameSync,
   rmSync,
   symlinkSync,
 } from 'node:fs'
-import { basename, dirname } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
 import { attempt } from '../../base/attempt.ts'
 import { fileIdOf } from '../../host/consul-data/process-files.ts'
-import { pinPath, withTrusted } from '../../host/disk/pinned-path.ts'
-import { groupsOf, type User } from '../../host/process/accounts.ts'
+import { withTrusted } from '../../host/disk/pinned-path.ts'
 import { syncFolder } from '../../host/process/platform/files.ts'
 import { UNFINISHED } from '../as-user/data.ts'
 import type { Plan } from './facts.ts'
@@ -31,15 +31,15 @@ const PROGRAM_MODE = 0o755
 /** A dangling link counts too. */
 const exists = (path: string) => attempt(() => lstatSync(path)) !== undefined
 
-/** Whether that user can make the path lead to another file. */
-export function isReplaceableBy({ uid, gid, groups = groupsOf(uid) }: User, path: string): boolean {
-  if (uid === 0) return false
-  const { searched, close } = pinPath(path)
-  close()
-  return searched.some((directory) => {
-    const isInGroup = [gid, ...groups].includes(directory.gid)
-    return directory.uid === uid || (directory.mode & (isInGroup ? constants.S_IWGRP : constants.S_IWOTH)) !== 0
-  })
+/** Whether `path` is that directory entry, or a chain of links that includes it. */
+export function leadsThrough(path: string, entry: string): boolean {
+  const entryOf = (each: string) => attempt(() => join(realpathSync(dirname(each)), basename(each))) ?? each
+  const chain = new Set([entryOf(path)])
+  for (const link of chain) {
+    const target = attempt(() => readlinkSync(link))
+    if (target !== undefined) chain.add(entryOf(resolve(dirname(link), target)))
+  }
+  return chain.has(entryOf(entry))
 }
 
 /** @param change gets the executable's path within the held directory. Its changes are durable afterwards. */

@@ -77,6 +77,8 @@ export interface Launch extends Invocation {
   owner: User | undefined
   /** The unit runs a script, which runs the agent. */
   isWrapped: boolean
+  /** The unit's command runs as root, and so may change its user. */
+  startsAsRoot: boolean
 }
 
 export interface AgentSettings {
@@ -94,6 +96,8 @@ export interface Executable {
   kind: ProgramKind
   /** The agent's user can put another file at its path. */
   isReplaceable: boolean
+  /** It is a link to a file that the agent's user can replace, and would be saved as that link. */
+  isTargetReplaceable: boolean
   /** The running agent's executable is Consul, and no user could change it who cannot also change this file. */
   mayCopyRunning: boolean
   /** Undefined if there is no such file. */
@@ -109,6 +113,8 @@ export interface Executable {
 export interface OldDirectory extends OldData {
   /** The user with whose rights it is read. */
   user: User
+  /** The operator has given its path as an argument. */
+  isGiven: boolean
 }
 
 export interface NewDirectory {

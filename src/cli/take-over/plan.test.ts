@@ -44,7 +44,7 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
     agents: [CONSUL],
     record: undefined,
     settingsChangedAt: undefined,
-    launch: { ...INVOCATION, executable: CONSUL.path, owner: OWNER, isWrapped: false },
+    launch: { ...INVOCATION, executable: CONSUL.path, owner: OWNER, isWrapped: false, startsAsRoot: false },
     config: CONFIG,
     runningConfig: undefined,
     executable: {
@@ -54,6 +54,7 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
       savedFileId: undefined,
       package: undefined,
       isReplaceable: false,
+      isTargetReplaceable: false,
       mayCopyRunning: false,
     },
     self: { path: '/usr/bin/consul', install: 'link', version: '1' },
@@ -66,6 +67,7 @@ function factsWith(edit: (facts: Facts) => unknown = () => {}): Facts {
       bytes: 1e6,
       device: 1,
       user: OWNER,
+      isGiven: false,
     },
     newDir: { path: '/var/lib/proconsul', content: 'nothing', freeBytes: 1e9, device: 1 },
     unprivilegedPortMin: 1024,
@@ -113,6 +115,7 @@ suite('a take-over is refused', () => {
       /which the agent's user can replace/,
       (facts) => [set(facts, { agents: [CONSUL, OTHER] }), set(facts.executable ?? {}, { isReplaceable: true })],
     ],
+    [/is Proconsul, but .* fails/, (facts) => set(facts.executable ?? {}, { kind: 'proconsul' })],
     [/Proconsul 0, and this/, (facts) => set(facts.executable ?? {}, { proconsulVersion: '0' })],
   ]
   for (const [reason, edit] of cases) {
@@ -139,7 +142,7 @@ test('the executable that is saved is the one that runs', () => {
   assert.equal(planOf(installed('old')).save, 'saved')
   assert.equal(planOf(installed('older')).save, 'process')
   assert.equal(planOf((facts) => installed()(set(facts, { agents: [] }))).save, 'nowhere')
-  assert.equal(planOf(installed()).install, undefined)
+  assert.equal(planOf(installed('old')).install, undefined)
 })
 
 test('the drop-in has only what the unit needs', () => {
@@ -197,4 +200,45 @@ test('the slots of different servers are at least 5 s apart', () => {
     assert.deepEqual(starts, [starts[0], (starts[0] ?? 0) + 5_000, (starts[0] ?? 0) + 10_000])
     assert.ok((starts[0] ?? 0) < 5_000)
   }
+})
+
+test('a program that root starts is replaced only if it is known to be the agent', () => {
+  const decisionFor = (kind: string, startsAsRoot: boolean, agents: RunningAgent[]) =>
+    decide(
+      factsWith((facts) => [
+        set(facts, { agents }),
+        set(facts.launch ?? {}, { startsAsRoot }),
+        set(facts.executable ?? {}, { kind }),
+      ]),
+    ).kind
+  assert.equal(decisionFor('script', true, []), 'refuse')
+  assert.equal(decisionFor('other', true, []), 'refuse')
+  assert.equal(decisionFor('other', true, [CONSUL]), 'refuse')
+  assert.equal(decisionFor('other', true, [{ ...CONSUL, owner: { uid: 0, gid: 0 } }]), 'take-over')
+  assert.equal(decisionFor('consul', true, []), 'take-over')
+  assert.equal(decisionFor('script', false, []), 'take-over')
+})
+
+test('a running Consul that cannot be saved is killed only with -force', () => {
+  const facts = factsWith((each) => set(each.executable ?? {}, { fileId: 'new', proconsulVersion: '1' }))
+  assert.match(JSON.stringify(decide(facts)), /"refuse".*cannot be saved/)
+  assert.match(JSON.stringify(decide(facts, true)), /"take-over".*cannot be saved/)
+})
+
+test("another user's data is taken only if the operator names it", () => {
+  const decisionFor = (uid: number, groups: number[], isGiven: boolean) =>
+    decide(factsWith((facts) => set(facts.oldDir ?? {}, { user: { uid, gid: uid, groups }, isGiven }))).kind
+  assert.equal(decisionFor(1000, [1000], false), 'refuse')
+  assert.equal(decisionFor(1000, [1000], true), 'take-over')
+  assert.equal(decisionFor(1000, [], false), 'take-over')
+  assert.equal(decisionFor(0, [0], false), 'take-over')
+})
+
+test("a link into the user's directory is not saved for another agent", () => {
+  const linked = (mayCopyRunning: boolean) => (facts: Facts) => [
+    set(facts, { agents: [CONSUL, OTHER] }),
+    set(facts.executable ?? {}, { isTargetReplaceable: true, mayCopyRunning }),
+  ]
+  assert.equal(decide(factsWith(linked(false))).kind, 'refuse')
+  assert.partialDeepStrictEqual(planOf(linked(true)), { save: 'process', sharingUnits: ['other.service'] })
 })

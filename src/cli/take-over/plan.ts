@@ -39,7 +39,8 @@ export function awaitsTakeOver(facts: Facts): boolean {
   return convertedAt === undefined || oldDir.changedAt > convertedAt
 }
 
-export function decide(facts: Facts): Decision {
+/** @param force turns the risks into warnings */
+export function decide(facts: Facts, force = false): Decision {
   const { service, record, launch, config, oldDir } = facts
   const { unit, loadState } = service
   const isAwaited = awaitsTakeOver(facts)
@@ -56,7 +57,8 @@ export function decide(facts: Facts): Decision {
   const reasons = [unitObstacles, executableObstacles, agentObstacles, directoryObstacles].flatMap((find) =>
     find(subject),
   )
-  const obstacles = reasons.filter((reason) => typeof reason === 'string')
+  const risks = force ? [] : risksOf(subject).map((risk) => risk && `${risk}. To go on anyway, pass -force`)
+  const obstacles = [...reasons, ...risks].filter((reason) => typeof reason === 'string')
   return obstacles.length > 0 ? { kind: 'refuse', reasons: obstacles } : { kind: 'take-over', plan: planFor(subject) }
 }
 
@@ -95,6 +97,9 @@ function unitObstacles({ service: { unit, directives }, launch, executable, self
     isEnabled(directives, 'DynamicUser') && `${unit} has DynamicUser=yes, so a new directory has no fixed owner`,
     otherRoot && `${unit} has ${otherRoot}, so its files are not this machine's`,
     launch.owner === undefined && `the user or group of ${unit} does not exist`,
+    executable?.kind === 'proconsul' &&
+      version === undefined &&
+      `${launch.executable} is Proconsul, but "${launch.executable} version" fails for the service's user`,
     version !== undefined &&
       version !== self.version &&
       `${launch.executable} is Proconsul ${version}, and this command is ${self.version}: install one version first`,
@@ -107,14 +112,20 @@ function executableObstacles(subject: Subject): Obstacles {
   const isMissingConsul = executable?.kind === 'missing' && launch.executable.endsWith('/consul')
   const isAgentProgram = executable?.kind === 'consul' || executable?.kind === 'proconsul' || isMissingConsul
   const [sharing] = sharingUnitsOf(subject)
+  const running = ownAgent(subject)
+  const isUnknown = executable?.kind === 'script' || executable?.kind === 'other'
+  const isRootsAgent = running?.owner.uid === 0 && running.fileId === executable?.fileId
+  const mayDropPrivileges = !launch.isWrapped && launch.startsAsRoot && isUnknown && !isRootsAgent
   return [
+    mayDropPrivileges &&
+      `${service.unit} runs ${launch.executable} as root, which is not Consul and may change the agent's user: start Consul first`,
     launch.isWrapped &&
       !isAgentProgram &&
       `the agent of ${service.unit} was started from ${JSON.stringify(launch.executable)}, which is not Consul`,
     launch.isWrapped &&
       !isVerbatim(launch.workingDirectory) &&
       `a unit cannot name the agent's working directory, ${JSON.stringify(launch.workingDirectory)}: start it in another`,
-    executable?.isReplaceable &&
+    (executable?.isReplaceable || (executable?.isTargetReplaceable && saveFrom(subject) !== 'process')) &&
       sharing !== undefined &&
       `${sharing} also runs ${launch.executable}, which the agent's user can replace: give its directories to root`,
   ]
@@ -160,6 +171,21 @@ function directoryObstacles({ agents, oldDir, newDir }: Subject): Obstacles {
     user && `process ${user.pid} uses ${newDir.path}`,
     newDir.freeBytes < needed &&
       `${newDir.path} has ${megabytes(newDir.freeBytes)} free, and the conversion needs ${megabytes(needed)}`,
+  ]
+}
+
+function risksOf(subject: Subject): Obstacles {
+  const { launch, oldDir } = subject
+  const { uid, groups = [] } = oldDir.user
+  // An ID without an account, and so without groups, is what a removed package leaves behind.
+  const isOtherUsers = ![0, launch.owner?.uid].includes(uid) && groups.length > 0
+  return [
+    isOtherUsers &&
+      !oldDir.isGiven &&
+      `${oldDir.path} has the data and tokens of user ${uid}: if they are this agent's, give that directory as an argument`,
+    ownAgent(subject) !== undefined &&
+      saveFrom(subject) === 'nowhere' &&
+      `the running Consul cannot be saved, so a failure would leave no agent: install it as ${savedExecutable(launch.executable)}`,
   ]
 }
 
@@ -218,6 +244,7 @@ function warningsFor(subject: Subject): Obstacles {
   const { launch, executable, oldDir, newDir } = subject
   const isReplaced = executable?.proconsulVersion === undefined
   return [
+    ...risksOf(subject),
     subject.config.forgetsTokens &&
       ownAgent(subject) !== undefined &&
       'without acl.enable_token_persistence, tokens from "consul acl set-agent-token" are lost, as in any restart. If you have set any, put them into the configuration first',
@@ -230,6 +257,7 @@ function warningsFor(subject: Subject): Obstacles {
       `${launch.executable} belongs to the package ${executable.package}, whose next upgrade would put Consul back. Hold that package, or install Proconsul's package instead`,
     isReplaced &&
       executable?.fileId !== undefined &&
+      executable.fileId !== ownAgent(subject)?.fileId &&
       saveFrom(subject) === 'process' &&
       `${launch.executable} is not the file that Consul runs from. It is replaced, and the running one is saved as ${savedExecutable(launch.executable)}`,
   ]

@@ -13,6 +13,7 @@ const SERVICE = `${OLD_DATA}
   printf '[Service]\\nUser=consul\\nExecStart=/usr/local/bin/consul agent -config-dir=/etc/consul.d\\n' \\
     >/etc/systemd/system/consul.service`
 const TAKE_OVER = `${CONSUL} migrate take-over -unit=consul`
+const GO_BACK = `${CONSUL} migrate go-back -unit=consul -data=old`
 const ownersIn = (path: string) => `find ${path}/ -printf '%u\\n' | sort -u`
 
 privilegeTest("migrate data copies no file that the data's owner cannot read", ({ sh, fails }) => {
@@ -108,4 +109,60 @@ privilegeTest("a take-over edits settings that are linked into the agent's direc
 privilegeTest("a take-over is not root in the agent's directory because the data there is root's", ({ sh, fails }) => {
   sh(`${SERVICE}; chown -R root: /opt/consul/*; ln -s /srv/roots/secret /opt/consul/raft/peers.json.tmp`)
   assert.match(fails(TAKE_OVER), /permission denied/)
+})
+
+privilegeTest("doctor's remedies give the agent's user only what is in its own directories", ({ sh }) => {
+  const doctor = `${CONSUL} doctor -config-dir=/etc/consul.d -http-addr=unix:///srv/no-agent 2>&1 || true`
+  const reportWith = (settings: string) =>
+    sh(`echo 'bind_addr = "127.0.0.1" ${settings}' >/etc/consul.d/consul.hcl; ${doctor}`)
+  sh(`mkdir -p /run/systemd/system /etc/consul.d/tls; touch /etc/systemd/system/consul.service
+    chown root: /opt/consul; cd /srv; ${CONSUL} tls ca create; chmod 600 consul-agent-ca.pem
+    cp consul-agent-ca.pem /etc/consul.d/tls/ca.pem; ${AS_AGENT} ln -s /srv/consul-agent-ca.pem /etc/consul.d/ca.pem`)
+  for (const file of ['/srv/consul-agent-ca.pem', '/etc/consul.d/ca.pem']) {
+    const report = reportWith(`data_dir = "/srv/roots/empty" ca_file = "${file}"`)
+    assert.match(report, /may not read/)
+    assert.match(report, /not writable/)
+    assert.doesNotMatch(report, /chown/)
+  }
+  const remedies = reportWith('data_dir = "/opt/consul" ca_file = "/etc/consul.d/tls/ca.pem"').match(/sudo .*chown.*/g)
+  for (const remedy of remedies ?? []) sh(remedy.replaceAll('sudo -u consul', AS_AGENT).replaceAll('sudo ', ''))
+  assert.equal(sh('stat -c %U /opt/consul /etc/consul.d/tls/ca.pem'), 'consul\nconsul')
+  assert.match(reportWith('retry_jion = []'), /sudo -u consul sed/)
+  sh('chown root: /etc/consul.d')
+  assert.match(reportWith('retry_jion = []'), /sudo sed/)
+})
+
+privilegeTest('a take-over returns to Consul although the old volume is full', ({ sh, fails }) => {
+  sh(`mount -t tmpfs -o size=8m,mode=755 none /opt/consul; ${SERVICE}; cat /dev/zero >/opt/consul/filler || true`)
+  assert.match(fails(TAKE_OVER), /Warning: Consul may lack.*Consul is stopped, as before/s)
+})
+
+privilegeTest('going back is refused if the unit would still start Proconsul', ({ sh, fails }) => {
+  sh(`${SERVICE}; ${TAKE_OVER}; ln -s ${CONSUL} /srv/next
+    sed -i s,/usr/local/bin/consul,/srv/next, /etc/systemd/system/consul.service`)
+  assert.match(fails(GO_BACK), /\/srv\/next, which would stay Proconsul/)
+  sh(`test -e /opt/consul/raft/peers.json; ln -sf /usr/local/bin/consul /srv/next; ${GO_BACK}; grep has-run /srv/next`)
+})
+
+privilegeTest("cluster init -adopt follows no link of the agent's user to root's key", ({ sh, fails }) => {
+  const adopt = `${INIT} -adopt -ca=/srv/consul-agent-ca.pem`
+  sh(`cd /srv; ${CONSUL} tls ca create; ${CONSUL} tls cert create -server; chmod 644 dc1-*; chmod 600 consul-agent-ca-key.pem
+    ${AS_AGENT} ln -s /srv/consul-agent-ca-key.pem /opt/consul/key.pem
+    echo 'server = true  data_dir = "/opt/consul"  bind_addr = "127.0.0.1"  encrypt = "'$(${CONSUL} keygen)'"
+      acl { enabled = true  default_policy = "deny" }
+      tls {
+        defaults {
+          ca_file = "/srv/consul-agent-ca.pem"  verify_incoming = true  verify_outgoing = true
+          cert_file = "/srv/dc1-server-consul-0.pem"  key_file = "/srv/dc1-server-consul-0-key.pem"
+        }
+        internal_rpc { verify_server_hostname = true }
+      }' >/etc/consul.d/consul.hcl`)
+  assert.match(fails(`${adopt} -ca-key=/opt/consul/key.pem`), /Error reading CA key.*a link of user/)
+  sh(`cat /srv/consul-agent-ca-key.pem | ${adopt} -ca-key=/dev/stdin`)
+})
+
+privilegeTest('printed commands quote their paths', ({ sh }) => {
+  const printed = sh(`${INIT} -config-dir='/srv/a b' -data-dir=/srv/data`)
+  assert.match(printed, /-config-dir='\/srv\/a b'.*-token-file='\/srv\/a b\//s)
+  assert.match(sh(`${CONSUL} snapshot restore -data-dir='/srv/c d' /mnt/backup.snap`), /USER: '\/srv\/c d'/)
 })
