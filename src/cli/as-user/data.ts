@@ -64,7 +64,14 @@ function filesIn(path: string): { size: number; mtimeMs: number }[] {
 
 export const hasServerRun = (newDir: string) => existsSync(join(newDir, IDENTITY_FILE))
 
-export const makeScratchDir = (parent: string) => mkdtempSync(join(parent, 'trial-'))
+const SCRATCH_PREFIX = 'proconsul.trial-'
+export const isScratchDir = (name: string) => name.startsWith(SCRATCH_PREFIX)
+
+/** It replaces those that a killed command has left. */
+export function makeScratchDir(parent: string): string {
+  for (const name of readdirSync(parent).filter(isScratchDir)) removeScratchDir(join(parent, name))
+  return mkdtempSync(join(parent, SCRATCH_PREFIX))
+}
 
 export const removeScratchDir = (path: string) => rmSync(path, { recursive: true, force: true })
 

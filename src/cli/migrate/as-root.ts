@@ -107,6 +107,13 @@ async function convert(
   if (!hasDescriptors) chmodSync(dirname(staging.path), SEARCHABLE_MODE)
   chownSync(staging.path, reader.uid, reader.gid)
   return asUser(reader, 'migrate', { ...paths, isPrivate: true }, { ...options, passed }).catch((error: unknown) => {
-    throw withPathInMessage(withPathInMessage(error, paths.to, to), paths.from, from)
+    throw withReaderInMessage(withPathInMessage(withPathInMessage(error, paths.to, to), paths.from, from), reader, from)
   })
+}
+
+/** An operator who runs the command as root does not expect "permission denied". */
+export function withReaderInMessage(error: unknown, { uid }: User, directory: string): unknown {
+  if (!(error instanceof Error) || uid === 0 || !/permission denied/.test(error.message)) return error
+  const reason = `The data is read as user ${uid}, who can change ${JSON.stringify(directory)}`
+  return new Error(`${error.message}\n${reason}. If an agent has run there as root, give its files to that user.`)
 }

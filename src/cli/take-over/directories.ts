@@ -2,18 +2,18 @@
  * Root's part in the data directories: it creates, gives away and removes the new directory itself. All that is inside
  * either of them is left to the user who owns it (as-user/data.ts).
  */
-import { existsSync, readdirSync, renameSync, rmdirSync, rmSync, statfsSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync, rmdirSync, statfsSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import type { MigrationResult } from '../../agent/operations/migrate/migrate.ts'
 import { attempt } from '../../base/attempt.ts'
-import { type ClaimedDirectory, claimDirectory, STAGING, setAccess } from '../../host/disk/claimed-directory.ts'
+import { type ClaimedDirectory, claimDirectory, setAccess, undoKilledFill } from '../../host/disk/claimed-directory.ts'
 import { LAYOUT_FILE } from '../../host/disk/layout.ts'
 import { LOST_AND_FOUND, notEmptyError } from '../../host/disk/new-data.ts'
-import { isMisled, isRootOnly, misledMessage, pinPath, pinTrusted, withTrusted } from '../../host/disk/pinned-path.ts'
+import { isMisled, misledMessage, pinPath, pinTrusted, withTrusted } from '../../host/disk/pinned-path.ts'
 import { syncFolder } from '../../host/process/platform/files.ts'
-import { asideName } from '../as-user/data.ts'
+import { asideName, isScratchDir } from '../as-user/data.ts'
 import { asUser, type TaskOptions } from '../as-user/run.ts'
-import { migrateAsRoot } from '../migrate/as-root.ts'
+import { migrateAsRoot, withReaderInMessage } from '../migrate/as-root.ts'
 import type { NewDirectory, Plan } from './facts.ts'
 
 const DATA_FOLDER = 0o750
@@ -28,7 +28,7 @@ export function inspectNewDir(path: string): NewDirectory {
   const pinned = pinPath(path)
   try {
     const listed = pinned.missing.length === 0 ? (attempt(() => readdirSync(pinned.path)) ?? [path]) : []
-    const names = listed.filter((name) => name !== LOST_AND_FOUND)
+    const names = listed.filter((name) => name !== LOST_AND_FOUND && !isScratchDir(name))
     const { bavail, bsize } = statfsSync(pinned.path)
     return {
       path,
@@ -46,7 +46,7 @@ export function inspectNewDir(path: string): NewDirectory {
 export async function giveNewDir({ newDir, owner }: Target): Promise<ClaimedDirectory> {
   const directory = await claimDirectory(newDir)
   try {
-    const names = directory.names()
+    const names = directory.names().filter((name) => !isScratchDir(name))
     if (names.length > 0 && !names.includes(LAYOUT_FILE)) throw notEmptyError(newDir, names)
     setAccess(directory.handle, owner, DATA_FOLDER)
     return directory
@@ -73,25 +73,16 @@ export function convertData(plan: Plan, options: TaskOptions): Promise<Migration
   const { oldDir: from, newDir: to, owner } = plan
   const request = { from, to, nested: dirname(to) === from }
   return oldUserOf(plan).uid === owner.uid
-    ? asUser(owner, 'migrate', request, options)
+    ? asUser(owner, 'migrate', request, options).catch((error: unknown) => {
+        throw withReaderInMessage(error, owner, from)
+      })
     : migrateAsRoot(request, options)
 }
 
 /** Removes the directory. A link or a mount point is only emptied. */
 export async function discardDataDir({ newDir, owner }: Target): Promise<void> {
   if (!existsSync(newDir)) return
-  discardStaging(newDir)
+  undoKilledFill(newDir)
   await asUser(owner, 'emptyDir', newDir)
   await withTrusted(dirname(newDir), (parent) => attempt(() => rmdirSync(`${parent}/${basename(newDir)}`)))
-}
-
-/** A conversion of another user's data that was killed has left the directory closed to all but root. */
-function discardStaging(newDir: string): void {
-  const pinned = pinPath(newDir)
-  try {
-    const isClosed = isRootOnly(pinned.stats) && pinned.missing.length === 0 && !isMisled(pinned)
-    if (isClosed) rmSync(`${pinned.path}/${STAGING}`, { recursive: true, force: true })
-  } finally {
-    pinned.close()
-  }
 }

@@ -48,7 +48,7 @@ export async function goBack(session: Session, name: string, data: ServerData | 
   const isConsul = await runsConsul(plan)
   if (plan.isServer && data === undefined && !isConsul) return fail(io, `A server needs -data.\n${wayBack(plan)}`)
   const found = await findLaunch(service, undefined)
-  const launch = found ?? record.launch
+  const launch = found === undefined || (await isWrapper(plan, found.executable)) ? record.launch : found
   // The records of 0.6.0 lack the groups that the unit adds.
   const user = found?.owner?.uid === plan.owner.uid ? { ...found.owner, ...plan.owner } : plan.owner
   const health = healthOnceStarted(session, launch, user)
@@ -88,6 +88,12 @@ export async function goBack(session: Session, name: string, data: ServerData | 
   io.out(`${plan.unit} is Consul on ${plan.oldDir} again. Proconsul's data in ${plan.newDir} is kept.`)
   if (staysStopped) io.out(`It is stopped. Once all servers have gone back, start each: systemctl start ${plan.unit}`)
   return 0
+}
+
+/** The unit does not show the arguments that a wrapper adds. */
+async function isWrapper(plan: Plan, started: string): Promise<boolean> {
+  if (leadsThrough(started, plan.executable)) return false
+  return ['script', 'other'].includes(await asUser(plan.owner, 'identifyProgram', started))
 }
 
 /** Only the recorded executable becomes Consul again, and the unit may have been pointed at another since. */

@@ -9,11 +9,14 @@ import { propertiesOf, systemctl } from './systemd.ts'
 
 /** The units that systemd stops with this one, or does not start without it. */
 const DEPENDENTS = ['BoundBy', 'RequiredBy', 'RequisiteOf', 'ConsistsOf']
+const REQUIREMENTS = ['BindsTo', 'Requires', 'Requisite', 'PartOf']
 /** Units that only ask for it. Of these, targets are left out: all of the system is among their dependents. */
 const USERS = ['WantedBy', 'Before']
 
 /** A unit that waits for its restart is `activating`. */
 const RUNNING = ['active', 'reloading', 'activating']
+
+const JOB_PROPERTIES = ['Type', 'RemainAfterExit', 'TriggeredBy', 'Restart', 'Result']
 
 const reportedLater = () => {}
 const isService = (unit: string) => unit.endsWith('.service')
@@ -85,12 +88,11 @@ export async function restoreUnits(io: Io, { unit, hasSystemd }: Plan, { all, re
 
 /** A job may have ended by itself, and must not run twice. */
 async function isJob(unit: string): Promise<boolean> {
-  const {
-    Type,
-    RemainAfterExit,
-    TriggeredBy = '',
-  } = await propertiesOf(unit, ['Type', 'RemainAfterExit', 'TriggeredBy'])
-  return (Type === 'oneshot' && RemainAfterExit === 'no') || /\.timer\b/.test(TriggeredBy)
+  const { Type, RemainAfterExit, TriggeredBy = '', Restart, Result } = await propertiesOf(unit, JOB_PROPERTIES)
+  if ((Type === 'oneshot' && RemainAfterExit === 'no') || /\.timer\b/.test(TriggeredBy)) return true
+  // A daemon that systemd has stopped with the agent has ended well too.
+  const hasEndedWell = Restart === 'no' && Result === 'success'
+  return hasEndedWell && !(await unitsIn(unit, REQUIREMENTS)).some(isService)
 }
 
 async function stopPulledIn(started: readonly string[], before: readonly string[]): Promise<void> {

@@ -7,13 +7,14 @@ import { attempt } from '../../base/attempt.ts'
 import { syncFolder } from '../process/platform/files.ts'
 import { DiskError, diskError } from './error.ts'
 import { LOST_AND_FOUND, notEmptyError } from './new-data.ts'
-import { type Handle, isRootOnly, openEntry, pinTrusted, withPathInMessage } from './pinned-path.ts'
+import { type Handle, isMisled, isRootOnly, openEntry, pinPath, pinTrusted, withPathInMessage } from './pinned-path.ts'
 import type { FileOwner } from './whole-file.ts'
 
 const PUBLIC_MODE = 0o755
 const PRIVATE_MODE = 0o700
-/** Holds the new files until all are written. */
-export const STAGING = 'proconsul.staging'
+/** Holds the new files until all are written. Its name has the process, and the access that the directory gets back. */
+const stagingName = ({ uid, gid }: FileOwner, mode: number) => `proconsul.staging.${process.pid}.${uid}.${gid}.${mode}`
+const STAGING = /^proconsul\.staging\.(\d+)\.(\d+)\.(\d+)\.(\d+)$/
 
 export interface ClaimedDirectory {
   handle: Handle
@@ -93,10 +94,13 @@ export async function fillAsRoot<T>(
   ownerIfNew: (nearest: FileOwner) => FileOwner,
   fill: (staging: Handle, owner: FileOwner) => Promise<T>,
 ): Promise<T> {
+  undoKilledFill(path)
   const directory = await claimDirectory(path)
   const { handle, created, existing } = directory
   const isNew = created.length > 0
   const owner = isNew ? ownerIfNew(existing.stats) : existing.stats
+  const mode = isNew ? PUBLIC_MODE : existing.stats.mode
+  const stagingDir = stagingName(owner, mode)
   const requireEmpty = () => {
     if (directory.names().length > 0) throw notEmptyError(path, directory.names())
   }
@@ -106,16 +110,16 @@ export async function fillAsRoot<T>(
     requireEmpty()
     setAccess(handle, { uid: 0, gid: 0 }, PRIVATE_MODE)
     requireEmpty()
-    staging = makeEmptyDirectory(handle, STAGING)
+    staging = makeEmptyDirectory(handle, stagingDir)
     const result = await fill(staging, owner)
     giveTree(staging.path, owner)
     for (const name of namesIn(staging)) renameSync(`${staging.path}/${name}`, `${handle.path}/${name}`)
-    rmdirSync(`${handle.path}/${STAGING}`)
-    for (const each of isNew ? created : [handle]) setAccess(each, owner, isNew ? PUBLIC_MODE : existing.stats.mode)
+    rmdirSync(`${handle.path}/${stagingDir}`)
+    for (const each of isNew ? created : [handle]) setAccess(each, owner, mode)
     await syncFolder(handle.path)
     return result
   } catch (error) {
-    if (staging !== undefined) rmSync(`${handle.path}/${STAGING}`, { recursive: true, force: true })
+    if (staging !== undefined) rmSync(`${handle.path}/${stagingDir}`, { recursive: true, force: true })
     attempt(directory.undo)
     throw staging === undefined
       ? diskError(`data directory "${path}"`, error)
@@ -123,6 +127,25 @@ export async function fillAsRoot<T>(
   } finally {
     staging?.close()
     directory.close()
+  }
+}
+
+/** A `fillAsRoot` that was killed has left the directory closed to all but root. */
+export function undoKilledFill(path: string): void {
+  const pinned = pinPath(path)
+  try {
+    if (pinned.missing.length > 0 || isMisled(pinned) || !pinned.stats.isDirectory() || !isRootOnly(pinned.stats))
+      return
+    for (const name of namesIn(pinned)) {
+      const [pid, uid = 0, gid = 0, mode = PRIVATE_MODE] = STAGING.exec(name)?.slice(1).map(Number) ?? []
+      const isRunning = pid !== undefined && pid !== process.pid && attempt(() => process.kill(pid, 0))
+      if (pid === undefined || isRunning) continue
+      rmSync(`${pinned.path}/${name}`, { recursive: true, force: true })
+      setAccess(pinned, { uid, gid }, mode)
+      return
+    }
+  } finally {
+    pinned.close()
   }
 }
 

@@ -23,6 +23,19 @@ privilegeTest("migrate data copies no file that the data's owner cannot read", (
   sh('test ! -e /srv/new')
 })
 
+privilegeTest('after a kill, migrate data gives the new directory back to its owner', ({ sh, fails }) => {
+  // The conversion waits for the FIFO.
+  sh(`${OLD_DATA}; install -d -o consul -m 750 /srv/new; rm -f /opt/consul/acl-tokens.json
+    ${AS_AGENT} mkfifo /opt/consul/acl-tokens.json; ${MIGRATE} /opt/consul /srv/new >/dev/null 2>&1 &
+    until ls /srv/new | grep -q staging || ! kill -0 $!; do sleep 0.02; done; kill -9 $!; wait $! || true
+    rm /opt/consul/acl-tokens.json`)
+  assert.equal(sh('stat -c %U /srv/new'), 'root')
+  sh('chown root /opt/consul/raft/raft.db; chmod 600 /opt/consul/raft/raft.db')
+  assert.match(fails(`${MIGRATE} /opt/consul /srv/new`), /permission denied\nThe data is read as user/)
+  sh(`chown consul /opt/consul/raft/raft.db; ${MIGRATE} /opt/consul /srv/new`)
+  assert.equal(sh(`${ownersIn('/srv/new')}; stat -c %a /srv/new`), 'consul\n750')
+})
+
 privilegeTest("no command gives away a directory behind the agent's link", ({ sh, fails }) => {
   sh(`${SERVICE}; cp -a /opt/consul /srv/copy; ${AS_AGENT} ln -s /srv/roots/empty /opt/consul/new`)
   for (const command of [

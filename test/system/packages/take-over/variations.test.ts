@@ -88,6 +88,19 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     await sh(`test ! -L ${ZIP.executable}.proconsul-new`)
   })
 
+  test('repeats no job that ends meanwhile, and ignores what a killed trial has left', async (t) => {
+    const { machine, sh, succeeds, product } = await openServer(t, ZIP)
+    const job = 'echo run >>/tmp/runs; while curl -so /dev/null 127.0.0.1:8500; do sleep 0.05; done'
+    await machine.write(
+      '/etc/systemd/system/job.service',
+      `[Unit]\nAfter=consul.service\n[Service]\nExecStart=/bin/sh -c '${job}'\n`,
+    )
+    await succeeds(`${INSTALL}; systemctl start job
+      install -d -o ${ZIP.user} /var/lib/proconsul /var/lib/proconsul/proconsul.trial-killed; proconsul-take-over`)
+    assert.equal(await product(), 'proconsul')
+    assert.equal((await sh('cat /tmp/runs')).trim(), 'run')
+  })
+
   test('leaves a server with Proconsul once that has opened its log', async (t) => {
     const { machine, sh, run, succeeds, product } = await openServer(t, ZIP)
     const failsOnceUp = `if [ -n "$$PROCONSUL_DATA_DIR" ]; then ${HAS_LEADER}; exit 1; fi`.replaceAll("'", '')

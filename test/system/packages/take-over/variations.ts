@@ -56,6 +56,11 @@ export const VARIATIONS = {
       dropIn: (layout) => `ExecStart=\nExecStart=/srv/start ${agentArgs(layout)}`,
     },
     {
+      name: 'a wrapper that adds the flags',
+      setUp: (layout) => script('/srv/start', `exec ${layout.executable} ${agentArgs(layout)}`),
+      dropIn: () => 'ExecStart=\nExecStart=/srv/start agent',
+    },
+    {
       name: 'a wrapper that starts as root',
       setUp: (layout) => {
         const drop = `/usr/bin/setpriv --reuid=${layout.user} --regid=${layout.group} --init-groups`
