@@ -91,6 +91,9 @@ export interface LocalDeps extends Omit<LocalDriverDeps, 'unsyncedFile'> {
   disposables: Disposables
 }
 
+/** The agent's tokens with which anti-entropy may write. */
+const SYNC_TOKENS = ['agent', 'default', 'config_file_service_registration']
+
 export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const { config, host, disk, tokens, features, disposables } = deps
   /** What anti-entropy last could not sync, because a server lacks the feature. */
@@ -113,15 +116,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   disposables.defer(files.close)
   disposables.defer(() => driver.stop())
   const drains = await followDrains(deps, core)
-
-  async function withDefaults(registration: LocalServiceRegistration): Promise<LocalServiceRegistration> {
-    const { service, token } = registration
-    if (!config.centralConfig || !isCentral(service)) return registration
-    // A watch keeps them current, and an application must be able to start while the servers are down.
-    if (core.hasDefaultsFor(service) || core.isOutage(host.now())) return registration
-    const request = centralConfigRequest(service, token, config.datacenter)
-    return { ...registration, defaults: await central.fetch(service.ID || service.Service, request) }
-  }
+  const withDefaults = defaultsFetcher(deps, core, central)
 
   async function load(newConfig: ReloadableConfig, others = core.services().map(({ service }) => service)) {
     const definitions = localDefinitions(newConfig, others)
@@ -132,18 +127,15 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   }
 
   tokens.onChange((kind) => {
-    if (kind === 'agent' || kind === 'default' || kind === 'config_file_service_registration') {
-      driven.send({ kind: 'tokens-changed' })
-    }
+    if (SYNC_TOKENS.includes(kind)) driven.send({ kind: 'tokens-changed' })
   })
   const restored = await files.read()
   const handover = deps.carryOver.keep('local', () => driver.handOver())
-  const lastRun = await readLastRun(host, disk)
+  const previous = { ...(await readLastRun(host, disk)), handover, unsynced: unsyncedFile.previous }
   const sidecarPorts = await openSidecarPorts(disk, host.log)
   // The persisted services are restored after the configured ones, but already hold their ports.
   const loaded = load(config, [...sidecarPorts.previous, ...persistedServices(restored)])
-  const unsynced = unsyncedFile.previous
-  driven.send({ kind: 'restore', date: host.date(), files: restored, ...lastRun, handover, unsynced })
+  driven.send({ kind: 'restore', date: host.date(), files: restored, ...previous })
   driven.send({ kind: 'cluster-size', nodes: deps.members() })
   await loaded
   const hasResults = () => core.checks().length > 0 || core.conditionalTags().length > 0
@@ -210,6 +202,18 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     leaderChanged: () => driver.leaderChanged(),
     leaving: () => driven.sendNow({ kind: 'stop' }),
     flush: () => files.written(),
+  }
+}
+
+/** @returns a function that adds its central configuration to the registration of a proxy or gateway */
+function defaultsFetcher({ config, host }: LocalDeps, core: Local, central: LocalDriver['central']) {
+  return async (registration: LocalServiceRegistration): Promise<LocalServiceRegistration> => {
+    const { service, token } = registration
+    if (!config.centralConfig || !isCentral(service)) return registration
+    // A watch keeps them current, and an application must be able to start while the servers are down.
+    if (core.hasDefaultsFor(service) || core.isOutage(host.now())) return registration
+    const request = centralConfigRequest(service, token, config.datacenter)
+    return { ...registration, defaults: await central.fetch(service.ID || service.Service, request) }
   }
 }
 

@@ -4,6 +4,7 @@
  * trace a process that has changed its IDs, so its replies are this program's own.
  */
 import { messageOf } from '../../base/message-of.ts'
+import { DiskError, hasCode } from '../../host/disk/error.ts'
 import type { User } from '../../host/process/accounts.ts'
 import { helperCommand, isHelperProcess } from '../../host/process/helper-process.ts'
 import { USER_HELPER } from './name.ts'
@@ -19,7 +20,7 @@ export interface TaskRequest {
 export type TaskReply =
   | { kind: 'progress'; line: string }
   | { kind: 'result'; value: unknown }
-  | { kind: 'error'; message: string }
+  | { kind: 'error'; message: string; isDenied?: boolean }
 
 export const userHelperCommand = () => helperCommand(USER_HELPER, import.meta.url)
 
@@ -36,7 +37,8 @@ async function serve({ user, task, input }: TaskRequest): Promise<TaskReply> {
     if (user !== undefined) becomeUser(user)
     return { kind: 'result', value: await TASKS[task](input as never, print) }
   } catch (error) {
-    return { kind: 'error', message: messageOf(error) }
+    const isDenied = error instanceof DiskError ? error.kind === 'permission' : hasCode(error, 'EACCES')
+    return { kind: 'error', message: messageOf(error), isDenied }
   }
 }
 

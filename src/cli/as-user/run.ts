@@ -2,6 +2,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import type { Millis } from '../../base/text/units.ts'
+import { DiskError } from '../../host/disk/error.ts'
 import { groupsOf, isRoot, type User } from '../../host/process/accounts.ts'
 import { type TaskReply, type TaskRequest, userHelperCommand } from './helper.ts'
 import type { TaskInput, TaskName, TaskResult } from './tasks.ts'
@@ -59,5 +60,6 @@ export async function asUser<Name extends TaskName>(
     signal?.removeEventListener('abort', interrupt)
   })
   if (outcome?.kind === 'result') return outcome.value as TaskResult<Name>
+  if (outcome?.isDenied) throw new DiskError('permission', outcome.message)
   throw new Error(outcome?.message ?? `the process of user ${uid} has ended with ${killedBy ?? `status ${code}`}`)
 }

@@ -113,7 +113,7 @@ async function convert(
 
 /** An operator who runs the command as root does not expect "permission denied". */
 export function withReaderInMessage(error: unknown, { uid }: User, directory: string): unknown {
-  if (!(error instanceof Error) || uid === 0 || !/permission denied/.test(error.message)) return error
+  if (!(error instanceof DiskError) || error.kind !== 'permission' || uid === 0) return error
   const reason = `The data is read as user ${uid}, who can change ${JSON.stringify(directory)}`
   return new Error(`${error.message}\n${reason}. If an agent has run there as root, give its files to that user.`)
 }

@@ -42,7 +42,10 @@ It needs no token, except to transfer the leadership of a server (operator:write
       boolFlag('dry-run', 'Print the plan and make the checks, but change nothing.'),
       boolFlag('find', 'Only print the Consul data directory that has to be migrated, or fail if there is none.'),
       boolFlag('guard', 'Only keep Consul from starting on the stale data of earlier take-overs, as the packages do.'),
-      boolFlag('force', 'Go on although the cluster cannot spare the server, or Consul or the trial start has failed.'),
+      boolFlag(
+        'force',
+        "Go on although the cluster cannot spare the server, Consul or the trial start has failed, Consul cannot be saved, or the data is another account's.",
+      ),
     ],
     async run(io, flags, paths) {
       if (paths.length > 2) return fail(io, `Too many arguments (expected at most 2, got ${paths.length})`)
