@@ -43,13 +43,16 @@ export interface Assessment extends Statements {
 
 export class UnsyncedAssessor {
   readonly #state: LocalState
+  /** Whether an earlier process may have left rows in the catalog, which this one may be unable to read. */
+  readonly #hasRunBefore: boolean
   /** By folded ID: the instances written since the last run that ended well, with the tags. A reply may be lost. */
   readonly #offered = new Map<string, Set<string>>()
   /** Whether a run has ended well since the start. */
   #hasSynced = false
 
-  constructor(state: LocalState) {
+  constructor(state: LocalState, hasRunBefore: boolean) {
     this.#state = state
+    this.#hasRunBefore = hasRunBefore
   }
 
   offered({ Service, Check, Checks }: Partial<RegisterRequest>): void {
@@ -91,7 +94,7 @@ export class UnsyncedAssessor {
       if (finding !== undefined) findings.push(finding)
       if (finding?.problem === 'lost-role') lostRoles.push({ id, tags: this.#shownTags(id) })
       const hasUnknownRow = service !== undefined && state.listed.isUnknown(id)
-      const perhapsListed = state.listed.mayHaveUnknownChecks(id) ? ofUnlisted : []
+      const perhapsListed = this.#mayInheritRows && state.listed.mayHaveUnknownChecks(id) ? ofUnlisted : []
       if (perhapsListed.some((check) => check.verdict === 'critical')) perhapsFailing.add(id)
       if (finding !== undefined && finding.problem !== 'unchecked') failing.add(id)
       else if (finding !== undefined || hasUnknownRow || perhapsListed.length > 0) doubtful.add(id)
@@ -185,7 +188,11 @@ export class UnsyncedAssessor {
     const { listed, services, withdrawn, removesUnknownRows } = this.#state
     if (services.get(id)?.service === null) return removesUnknownRows
     if (this.#offered.has(fold(id)) || listed.serviceName(id) !== undefined) return true
-    return listed.isUnknown(id) && !withdrawn.has(id)
+    return this.#mayInheritRows && listed.isUnknown(id) && !withdrawn.has(id)
+  }
+
+  get #mayInheritRows(): boolean {
+    return this.#hasRunBefore || !this.#hasSynced
   }
 
   #mayPass(id: string): boolean {

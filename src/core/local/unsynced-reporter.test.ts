@@ -124,6 +124,14 @@ for (const cause of ['its own failure', "its node's maintenance", 'a restart']) 
   })
 }
 
+test('a failing instance that no token has ever registered causes no report', () => {
+  const tokens = { agent: () => '', user: () => '', configured: () => '' }
+  const agent = new Harness({ unsyncedTag, aclsEnabled: true, tokens })
+  agent.request({ kind: 'register-service', registration: web({ checks: [passing('web')] }) }).step({ kind: 'start' })
+  settleForTokenless(update(agent, 'critical'))
+  assert.equal(agent.local.cannotSync, false)
+})
+
 test('a lost version tag is not refuted, so that a leader of 0.6.0 leaves the instance too', () => {
   const agent = synced()
   agent.request({ kind: 'register-service', registration: web({ service: service('web', { Tags: ['green'] }) }) })

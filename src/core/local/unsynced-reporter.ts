@@ -63,8 +63,8 @@ export class UnsyncedReporter {
   constructor(deps: Deps, random: Random) {
     this.#deps = deps
     this.#random = random
-    this.assessor = new UnsyncedAssessor(deps.state)
     this.#announced = deps.settings.unsyncedTag?.initial
+    this.assessor = new UnsyncedAssessor(deps.state, this.#announced !== undefined)
     this.#suspects = this.#announced === undefined ? new Set() : 'all'
   }
 
@@ -167,17 +167,10 @@ export class UnsyncedReporter {
 
   /** Mere doubt begins no report. But the end of one would remove the checks that keep a dead instance out. */
   #needsReportOfRejected(): boolean {
-    const { state, settings } = this.#deps
-    const { rejected } = state
+    const { rejected } = this.#deps.state
     if (rejected.services.size + rejected.checks.size === 0) return false
     const { failing, perhapsFailing, doubtful } = this.assessor.assess()
-    // The catalog can have a check without the agent's knowledge only from an earlier process.
-    const hasRunBefore = settings.unsyncedTag?.initial !== undefined
-    const ids = [
-      ...failing,
-      ...(hasRunBefore ? perhapsFailing : []),
-      ...(this.#announced === undefined ? [] : doubtful),
-    ]
+    const ids = [...failing, ...perhapsFailing, ...(this.#announced === undefined ? [] : doubtful)]
     return ids.some((id) => this.#isAmong(rejected, id))
   }
 
