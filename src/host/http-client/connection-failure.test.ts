@@ -2,8 +2,8 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { test } from 'node:test'
+import { connectionFailure } from './connection-failure.ts'
 import { sendRequest } from './outbound-request.ts'
-import { connectionFailure } from './request-error.ts'
 
 test('a failure tells whether the server may have got the request', async () => {
   let respond = (_: Socket): unknown => undefined
