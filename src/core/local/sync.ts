@@ -183,8 +183,7 @@ export class Sync {
   }
 
   #awaitNode(now: Instant, { writes }: SyncRun): void {
-    const { services, checks } = writes.unwritten
-    const mayLackNode = writes.isAgentDenied && services.size + checks.size > 0
+    const mayLackNode = writes.isAgentDenied && writes.unwritten.services.size > 0
     if (!mayLackNode) this.#nodeWaitsMs = []
     const waitMs = this.#nodeWaitsMs.shift()
     if (waitMs !== undefined) this.#soonFull = earliest(this.#soonFull, now + waitMs)
