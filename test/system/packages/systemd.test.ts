@@ -9,11 +9,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { debianArchive } from '../../../scripts/package/debian/archive.ts'
-import { PROCONSUL_MARK } from '../../../src/cli/as-user/program.ts'
 import { previousReleaseMissing, RELEASE_0_4_0, unpackPreviousRelease } from '../../support/previous-release.ts'
 import { CONSUL, ROOT } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
-import { debianPackage } from '../docs/machines.ts'
+import { debianPackage, launcherOf } from '../docs/machines.ts'
 import { bootSystemd, systemdUnavailable } from './systemd-machine.ts'
 
 const SERVER = 'http://127.0.0.2:8500/v1'
@@ -43,12 +42,11 @@ function commandsOf(guide: string, heading: string): string {
 /** A package that behaves like that of Consul or of 0.4.0: its removal stops the agent, and every stop leaves. */
 function oldPackage(Package: string, command: string): Buffer {
   const unit = execFileSync('git', ['show', `${RELEASE_0_4_0}:${UNIT}`], { cwd: ROOT })
-  // An installation recognizes Proconsul by a text in its executable, for which this script stands.
-  const mark = Package === 'proconsul' ? `# ${PROCONSUL_MARK}\n` : ''
+  const executable = Package === 'proconsul' ? launcherOf(command) : `#!/bin/sh\nexec '${command}' "$@"\n`
   return debianArchive({
     fields: { Package, Version: '0~old', Architecture: 'all', Maintainer: 'Nobody', Description: Package },
     files: {
-      '/usr/bin/consul': `#!/bin/sh\n${mark}exec '${command}' "$@"\n`,
+      '/usr/bin/consul': executable,
       '/usr/lib/systemd/system/consul.service': unit,
     },
     control: {
