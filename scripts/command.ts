@@ -137,15 +137,21 @@ export interface CommandBuildOptions {
   standalone?: boolean
   /** A code cache serves only the version of Node.js that wrote it. */
   codeCaches?: boolean
+  /** These take precedence over the build's own. */
+  plugins?: Plugin[]
 }
 
 export async function buildCommand(
   folder: string,
-  { inCheckout = false, standalone = false, codeCaches = true }: CommandBuildOptions = {},
+  { inCheckout = false, standalone = false, codeCaches = true, plugins = [] }: CommandBuildOptions = {},
 ): Promise<void> {
   const { outputFiles, metafile } = await build({
     ...SCRIPTS,
-    plugins: [...SCRIPTS.plugins.filter((plugin) => standalone || plugin !== libraries), separateAwsProviders],
+    plugins: [
+      ...plugins,
+      ...SCRIPTS.plugins.filter((plugin) => standalone || plugin !== libraries),
+      separateAwsProviders,
+    ],
     external: standalone ? [] : ['@opentelemetry/*'],
     outdir: ROOT,
     write: false,

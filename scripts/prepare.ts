@@ -6,6 +6,7 @@ import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { isAbsolute, join, relative, resolve } from 'node:path'
 import { buildUi } from './build-ui.ts'
 import { buildCommand } from './command.ts'
+import { instrumenting } from './permission-checks/instrument.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
@@ -40,7 +41,9 @@ if (isDependency) {
     string,
   ]
   for (const path of [fresh, former]) rmSync(path, { recursive: true, force: true })
-  await buildCommand(fresh, { inCheckout: true })
+  // The gate records which permission checks refuse, also in the agents that its tests start.
+  const plugins = process.env.PROCONSUL_TEST_REFUSALS ? [instrumenting(ROOT)] : []
+  await buildCommand(fresh, { inCheckout: true, plugins })
   writeFileSync(join(fresh, 'runtime'), describeRuntime())
   if (existsSync(built)) renameSync(built, former)
   renameSync(fresh, built)

@@ -73,12 +73,20 @@ process.once('exit', () => rmSync(home, { recursive: true, force: true }))
 const timesPath = join(home, 'times.jsonl')
 writeFileSync(timesPath, '')
 setEnvironment()
+if (process.env.PROCONSUL_TEST_REFUSALS) EXEC_ARGV.push(await watchPermissionChecks())
 
 const results = await (values.coverage ? runWithCoverage() : files.length === 1 ? runOne() : runMany())
 reportTimes()
 console.log(summary(results))
 if (PROCONSUL_TEST_RESULTS) writeFileSync(PROCONSUL_TEST_RESULTS, JSON.stringify(results))
 process.exitCode = results.failures.length > 0 ? 1 : 0
+
+/** @returns the argument that makes the process of a test file record its refusals */
+async function watchPermissionChecks(): Promise<string> {
+  const { writeInstrumented } = await import('../permission-checks/instrument.ts')
+  process.env.PROCONSUL_TEST_INSTRUMENTED ??= writeInstrumented(ROOT, home)
+  return `--import=${import.meta.resolve('../permission-checks/preload.ts')}`
+}
 
 function start(options: RunOptions): Readable {
   return run({ ...common, ...options })
