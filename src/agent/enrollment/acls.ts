@@ -65,10 +65,6 @@ export class OwnedAcls {
     return this.#deps.raft.store.read((txn) => tokenByAccessor(txn, accessor))
   }
 
-  nodeTokens(node: string): AclToken[] {
-    return NODE_TOKEN_KINDS.flatMap((kind) => this.token(nodeTokenAccessor(kind, node)) ?? [])
-  }
-
   /** An operator may have narrowed, renamed or replaced it. */
   dnsPolicy(): AclPolicy | undefined {
     return this.#deps.raft.store.read(
