@@ -61,7 +61,7 @@ export function requestCheck(
         fail(stderr.trim().slice(0, REASON_CHARS_MAX))
       else
         fail(
-          `${program} is not a version that can take over a running agent: stop the agent and start it instead, as "consul help guides/upgrade-older going-back-to-040" describes`,
+          `${program} is not a version that can take over a running agent: stop the agent and start it instead, as "consul help reference/upgrade-notes going-back-to-040" describes`,
         )
     })
     child.stdin?.on('error', () => {}).end(serialize(request))

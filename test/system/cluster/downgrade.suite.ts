@@ -1,7 +1,7 @@
 /**
- * The procedures of docs/guides/upgrade.md and upgrade-older.md: a secured cluster moves from an earlier release to this
- * one, back, and forward again, one agent at a time on its own data directory, while a client writes. Each version also
- * restores a snapshot of the other.
+ * The procedures of docs/guides/upgrade.md and docs/reference/upgrade-notes.md: a secured cluster moves from an earlier
+ * release to this one, back, and forward again, one agent at a time on its own data directory, while a client writes.
+ * Each version also restores a snapshot of the other.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
