@@ -1,4 +1,4 @@
-/** Checks that the package, the program and the manual agree on the version, and that only one page names commits. */
+/** Checks that the package, the program and the manual agree on the version, and which pages name earlier ones. */
 import assert from 'node:assert/strict'
 import { globSync } from 'node:fs'
 import { test } from 'node:test'
@@ -50,4 +50,21 @@ test('only the upgrade guide names the commit of a version', () => {
     PAGES.filter((page) => commits.some((commit) => readPage(page).includes(commit))),
     [UPGRADE_GUIDE],
   )
+})
+
+/** The pages whose subject includes earlier releases. The internals describe the formats that those have written. */
+const HISTORICAL = /^(CHANGELOG\.md|docs\/(guides\/upgrade\.md|reference\/upgrade-notes\.md|internals\/))/
+
+test("a user's page names no earlier release", () => {
+  const numbers = RELEASES.slice(1).map(({ version }) => version.replaceAll('.', '\\.'))
+  const release = new RegExp(
+    `(?<![\\d.])(${numbers.join('|')})(?!\\.?\\d)|(earlier|older)\\s+(releases?|Proconsul)\\b`,
+    'gi',
+  )
+  const named = PAGES.filter((page) => !HISTORICAL.test(page)).flatMap((page) => {
+    // This generated row names the builds that the figures are from.
+    const text = readPage(page).replace(/.*<!--setup:earlier-->.*/, '')
+    return (text.match(release) ?? []).map((match) => `${page}: ${match}`)
+  })
+  assert.deepEqual(named, [])
 })
