@@ -7,7 +7,7 @@ export type DnsExplainedType = (typeof DNS_EXPLAINED_TYPES)[number]
 export const DNS_LISTED_DEFAULT = 10
 export const DNS_LISTED_MAX = 1000
 
-/** Why an instance is in the answer or not, in the order of the groups. docs/reference/dns.md describes each. */
+/** Why an instance is in the answer or not, in the order of the groups. docs/reference/doctor.md describes each. */
 export const DNS_REASONS = [
   'included',
   'failing-open',
@@ -33,7 +33,7 @@ export const DNS_REASONS = [
 ] as const
 export type DnsReason = (typeof DNS_REASONS)[number]
 
-/** What is wrong with the name as a whole. docs/reference/dns.md describes each. */
+/** What is wrong with the name as a whole. docs/reference/doctor.md describes each. */
 export const DNS_PROBLEMS = [
   'inexpressible-name',
   'outside-domain',

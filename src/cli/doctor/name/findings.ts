@@ -9,7 +9,7 @@ import type { Queried } from './host.ts'
 import { isLocal } from './scope.ts'
 import { type DnsTokenSupport, dnsTokenCommands } from './token-commands.ts'
 
-const MANUAL = 'reference/dns.md#why-a-name-has-this-answer'
+const MANUAL = 'reference/doctor.md#why-a-name-has-this-answer'
 const EVIDENCE_INSTANCES_MAX = 3
 const TAGS_MAX = 20
 const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'info']
