@@ -10,7 +10,8 @@ const HELP = `The simulation has three modes:
       Runs simulated clusters with injected faults over a range of seeds, and prints totals every thousand seeds. It stops
       at the first violation, and shrinks it to a minimal set of faults. With --shrink no it prints the seed and continues.
   --churn [--cycles 200] [--years 5] [--from 1] [--heap-snapshots DIR]
-      Creates and removes every kind of object, in virtual time.
+      Creates and removes every kind of object, in virtual time. Keep --years below ten, when the CA's root expires.
+      --heap-snapshots saves the two heaps that it compares.
   --churn --processes [--duration 1h] [--from 1]
       Does the same with real processes.`
 

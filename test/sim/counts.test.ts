@@ -1,4 +1,8 @@
-/** Keeps the calls, promises and heap allocation of common operations within their budgets (counts/budgets.tsv). */
+/**
+ * Keeps the calls, promises and heap allocation of common operations within their budgets (counts/budgets.tsv).
+ *
+ * The budgets are the first three rows of numbers in that file.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { excessOf, measure, readBudgets } from './counts/budgets.ts'

@@ -1,4 +1,8 @@
-/** A simulated TCP connection: ordered delivery, retransmission with backoff, and a middlebox that can forget it. */
+/**
+ * A simulated TCP connection: ordered delivery, retransmission with backoff, and a middlebox that can forget it.
+ *
+ * This TCP has no fast retransmit.
+ */
 import type { Millis } from '../../../src/base/text/units.ts'
 import type { Address, Conn, ConnHandler } from '../../../src/host/host.ts'
 import type { World } from '../../../src/sim/world.ts'

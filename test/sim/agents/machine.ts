@@ -1,6 +1,8 @@
 /**
  * A simulated machine that runs a whole agent, with gossip, RPC and gRPC on the wire. Only HTTP is not encoded:
  * requests go straight to the listener's handler.
+ *
+ * It can be paused, suspended or frozen, and lanes of its scheduler can be congested.
  */
 
 import dnsPacket, { type DecodedPacket, type Packet } from 'dns-packet'

@@ -1,4 +1,10 @@
-/** The operations whose work is counted, in the simulation (simulate.ts) and in real processes (bench/counts). */
+/**
+ * The operations whose work is counted, in the simulation (simulate.ts) and in real processes (bench/counts).
+ *
+ * `idle` is one second without requests. `get`, `put`, `registration`, `transaction` and `health` are one request to a
+ * follower; values have 100 bytes, and the transaction sets 50 keys. `watch` is a blocking query on a follower, and the
+ * put that ends it. `client-put` and `dns` go through the client agent.
+ */
 import assert from 'node:assert/strict'
 
 export interface HttpResult {

@@ -1,6 +1,11 @@
 /**
  * A program that counts the work of each operation in three simulated servers and a client agent, and prints it as
  * JSON. It needs a process of its own, because it replaces the clocks and runs with flags of V8 (budgets.ts).
+ *
+ * The counts are sums over these agents, with ACLs and gossip encryption, and with the real HTTP/1.1 server and WAL on
+ * sockets and files in memory. Time is virtual and V8 only interprets, so the machine's speed and load have no effect.
+ * Calls and promises are those of the product's own functions. The heap includes the simulator's allocations, and
+ * excludes the contents of buffers. Only bench/counts includes TLS, sockets, files and Node's own functions.
  */
 import { mock } from 'node:test'
 import { promiseHooks } from 'node:v8'

@@ -1,6 +1,10 @@
 /**
  * Records what the readers of one run were shown, without any of the judges' excuses, and compares two runs of a plan.
  * The runs drift apart in time, so a moment of one is found in the other by the last milestone before it.
+ *
+ * Safety needs three kinds of instances to be missing although the other run keeps them: one that has lost a role while
+ * its agent cannot sync, one that has failed since a token was deleted, and one that a partition separates from the
+ * reader's agent.
  */
 import type { Instant, Millis } from '../../../src/base/text/units.ts'
 import { BOUNDS_MS } from './bounds.ts'

@@ -1,4 +1,8 @@
-/** Runs a plan on simulated machines, in virtual time. */
+/**
+ * Runs a plan on simulated machines, in virtual time.
+ *
+ * Days pass only here, while all machines are suspended. Simulated agents have no mesh CA.
+ */
 import type { OptAnswer } from 'dns-packet'
 import type { LogRecord } from '../../../src/base/logging/log.ts'
 import { textLine } from '../../../src/base/logging/log-lines.ts'

@@ -1,6 +1,11 @@
 /**
  * The churn soak. Each cycle creates and removes objects of every kind, so the cluster is in the same state after N and
  * after 3 N cycles. Whatever is larger the second time has leaked, or grows with the cluster's age.
+ *
+ * It compares memory, disk, the records of a snapshot, the metric series, and how soon a crashed agent is noticed. Each
+ * figure has a fixed allowance for tables that are bounded but still filling, so only a long run finds a small leak.
+ * Years pass while all simulated machines are suspended. Logins and peerings are churned only with real processes, and
+ * Envoy's streams not at all. A new kind of object is one exported function in data.ts or catalog.ts.
  */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { Millis } from '../../../src/base/text/units.ts'

@@ -3,6 +3,8 @@
  * finding's commands, or after the row's cure if the remedy is only words.
  *
  * With PROCONSUL_WITHOUT_DOCTOR=1, a row is checked by its symptom and its cure instead, which tests the table itself.
+ *
+ * The output must have no secret. Most rows name the public report that they follow.
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

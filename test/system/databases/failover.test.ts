@@ -2,6 +2,9 @@
  * Patroni, Redis and Vault on the secured cluster (site.ts), through maintenance and faults. The applications judge: none
  * demotes its primary without a cause, and a connected agent's DNS never names two primaries for longer than the bound.
  * The tests run in order, on one site.
+ *
+ * Only a cut may demote a primary, and the bound is 10 s. In the partial cut, that time begins when the old primary has
+ * told its agent, which Vault may do after its successor has taken over.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, type TestContext, test } from 'node:test'

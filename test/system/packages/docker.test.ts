@@ -1,6 +1,8 @@
 /**
  * Follows the container guide on a real Docker engine (docker-machine.ts), with its commands as they stand.
  * PROCONSUL_PACKAGES names a folder with a built image.
+ *
+ * It covers one host and two, and gives all containers new addresses. It does not run the guide's Compose file.
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'

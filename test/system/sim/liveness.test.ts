@@ -1,4 +1,10 @@
-/** More runs of test/sim/liveness.test.ts: conditions that must cause no failover, and random faults. */
+/**
+ * More runs of test/sim/liveness.test.ts: conditions that must cause no failover, and random faults.
+ *
+ * Seeds that once failed belong here. The deadline of a lock's watch is not tested with a hung disk or a hanging token
+ * lookup. The loss of 60 % in `leader-receives-few-packets` may cost a lock, as in seed 28, which the limits in
+ * docs/reference/failures.md allow.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { RESUME_MS } from '../../sim/liveness/allowance.ts'

@@ -1,6 +1,9 @@
 /**
  * The production soak test; run.ts starts it. It runs in rounds. In each, all workloads run while one disruption
  * happens; then the load pauses for a checkpoint, which verifies the acknowledged writes and measures every process.
+ *
+ * It fails on a lost write, a wrong response, an unexpected error in a log, or growth of memory or descriptors, and
+ * then keeps its logs. A new workload or disruption is one file in `workloads` or `disruptions`.
  */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'

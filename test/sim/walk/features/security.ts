@@ -1,4 +1,8 @@
-/** Features that secure the cluster, and must change nothing that the judges see. */
+/**
+ * Features that secure the cluster, and must change nothing that the judges see.
+ *
+ * With `acl`, every request and agent uses the management token. `encryption` has an effect only on real disks.
+ */
 import { RECOVERY_TOKEN } from '../driver.ts'
 import type { Walk } from '../walk.ts'
 import type { Feature } from './feature.ts'

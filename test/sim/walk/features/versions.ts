@@ -1,6 +1,9 @@
 /**
  * Some agents start on another version, which needs real processes. `upgrade AGENT` restarts one on this version, and
  * `downgrade AGENT` on the previous release.
+ *
+ * `previous` and `consul` start some agents on the previous release or on Consul 1.16.4, and `all-previous` starts all
+ * on the previous release.
  */
 import type { Version } from '../driver.ts'
 import { endAgent, startAgent } from '../lifecycle.ts'

@@ -4,6 +4,9 @@
  * Unless that is in place, they have new addresses, and collect the client agents by their own `retry_join` or by
  * `consul join`. CLIENT loses power as soon as it has synced with them.
  * `roll-back ENDING SECONDS` starts them with older copies of their directories.
+ *
+ * No answer is judged until the client agents must have rejoined. The watches then start again, since a blocking query
+ * does not return when the index goes back, as in Consul.
  */
 import { BOUNDS_MS } from '../bounds.ts'
 import { joinListOf, listedBy } from '../configuration.ts'

@@ -1,4 +1,8 @@
-/** `restart AGENT...` runs `consul restart` on all of them at once. It changes nothing in the model, and excuses nothing. */
+/**
+ * `restart AGENT...` runs `consul restart` on all of them at once. It changes nothing in the model, and excuses nothing.
+ *
+ * Real processes share the machine, so the step takes only as many of them at once as there are cores.
+ */
 import type { RestartStatus } from '../../../../src/model/cluster/restart.ts'
 import { BOUNDS_MS } from '../bounds.ts'
 import type { Agent } from '../model.ts'

@@ -1,4 +1,10 @@
-/** Which lookups must have the database's one instance, and which must not. */
+/**
+ * Which lookups must have the database's one instance, and which must not.
+ *
+ * An instance that is in the catalog and healthy, and has lost no role, stays. One that has failed, or has lost the
+ * role that is asked for, leaves within 10 s if the leader reads unsynced reports. One that the catalog lacks, or lacks
+ * with that tag, does not appear before its agent syncs.
+ */
 
 export interface State {
   /** Registered, out of maintenance, and without a critical check of its own or of its node. */
