@@ -16,6 +16,7 @@ import { freePorts, ROOT, runCommand } from '../../support/process.ts'
 const PAGES = {
   'README.md': false,
   'docs/guides/quick-start.md': false,
+  'docs/guides/install.md': false,
   'docs/guides/access-control.md': false,
   'docs/guides/services.md': true,
   'docs/guides/kv.md': true,
