@@ -155,7 +155,7 @@ export const INTENDED_DIFFERENCES = {
     what: 'a service that a gateway lists by name, in addition to `*`',
     consul:
       'gets the settings of `*` when an instance registers, and is removed from the gateway when its last instance deregisters',
-    proconsul: 'keeps its own settings, such as `CAFile`, unless a server runs Consul or Proconsul 0.2.0 or earlier',
+    proconsul: 'keeps its own settings, such as `CAFile`, unless a server runs Consul',
     url: /^\/v1\/catalog\/gateway-services\//,
     bodies([ours, theirs], { url, wildcardGateways }) {
       if (wildcardGateways?.has(url.split(/[/?]/)[4]!.toLowerCase()) === false) return [ours, theirs]

@@ -58,7 +58,7 @@ const HISTORICAL = /^(CHANGELOG\.md|docs\/(guides\/upgrade\.md|reference\/upgrad
 test("a user's page names no earlier release", () => {
   const numbers = RELEASES.slice(1).map(({ version }) => version.replaceAll('.', '\\.'))
   const release = new RegExp(
-    `(?<![\\d.])(${numbers.join('|')})(?!\\.?\\d)|(earlier|older)\\s+(releases?|Proconsul)\\b`,
+    `(?<![\\d.])(${numbers.join('|')})(?!\\.?\\d)|\\b(earlier|older)\\s+(releases?|Proconsul)\\b`,
     'gi',
   )
   const named = PAGES.filter((page) => !HISTORICAL.test(page)).flatMap((page) => {
