@@ -5,13 +5,14 @@
 
 import { seededRandom } from '../../src/base/random.ts'
 import { type Authorizer, allowAll } from '../../src/core/acl/authorizer.ts'
-import { methods } from '../../src/core/methods/index.ts'
+import { methods as defaultMethods } from '../../src/core/methods/index.ts'
 import { PendingWork } from '../../src/core/methods/pending-work.ts'
 import {
   type Env,
   type Failover,
   type FoundOnce,
   isFailover,
+  type MethodTable,
   type NonBlockingRead,
   type QueryContext,
   type Read,
@@ -46,7 +47,9 @@ export interface TestCluster {
   traced: ((watchSet: WatchSet) => void) | undefined
 }
 
-export function makeCluster(options: { applied?: number } = {}): TestCluster {
+/** @param options.methods replace those of the default table, as an agent's settings do */
+export function makeCluster(options: { applied?: number; methods?: Partial<MethodTable> } = {}): TestCluster {
+  const methods: MethodTable = { ...defaultMethods, ...options.methods }
   const store = makeStore(memoryRows())
   if (options.applied !== undefined) store.advance(options.applied)
   const lockDelayed = new Set<string>()
