@@ -36,7 +36,7 @@ export function answer(id: string, isAllowed: boolean | undefined): boolean | un
 
 type Helper = (...args: unknown[]) => unknown
 
-/** A helper has refused if a check inside it has, also in a predicate or generator that it returns. */
+/** A helper has refused if a check inside it has, also in the predicates or the generator that it returns. */
 export function watched(id: string, helper: Helper): Helper {
   return (...args) => {
     const before = refusals
@@ -50,13 +50,19 @@ export function watched(id: string, helper: Helper): Helper {
 
 function watchResult(id: string, result: unknown): unknown {
   if (typeof result === 'function') return watched(id, result as Helper)
+  if (isSetOfPredicates(result))
+    return Object.fromEntries(Object.entries(result).map(([name, each]) => [name, each && watched(id, each)]))
   if (result instanceof Promise) {
     result.catch((error) => error?.code === 'permission-denied' && note(id))
   } else if (isGenerator(result)) {
-    const next = result.next.bind(result)
-    result.next = watched(id, next) as typeof next
+    result.next = watched(id, result.next.bind(result) as Helper) as Generator['next']
   }
   return result
+}
+
+function isSetOfPredicates(value: unknown): value is Record<string, Helper | undefined> {
+  const members = value?.constructor === Object ? Object.values(value).filter((each) => each !== undefined) : []
+  return members.length > 0 && members.every((each) => typeof each === 'function')
 }
 
 function isGenerator(value: unknown): value is Generator {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Fields, silentLog } from '../../base/logging/log.ts'
 import { NO_METRICS } from '../../base/metrics/metrics.ts'
-import { allowAll } from '../../core/acl/authorizer.ts'
+import { allowAll, denyAll } from '../../core/acl/authorizer.ts'
 import type { TaggedMember } from '../../core/gossip/feature-support.ts'
 import { lanMember } from '../../core/gossip/members.ts'
 import type { FeatureUse } from '../../model/features.ts'
@@ -109,6 +109,7 @@ test('a client agent checks its own servers for any target, since they forward',
 
 test('the server is not named to a token that may not see it', async () => {
   await assert.rejects(gateOf([consul('1.16.4')]).check(LOCAL, {})!, /yet: a server runs an older version,/)
+  assert.match(gateOf([consul('1.16.4')]).refusal(LOCAL, denyAll)!, /yet: a server runs an older version,/)
 })
 
 test('a prepared query whose selection a server may ignore is answered, counted, and logged with that server', async () => {

@@ -9,6 +9,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
+import { CHAIN_NAME_LENGTH_MAX } from '../../base/limits/table.ts'
 import type { AclAuthMethod } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Args, Method } from '../../model/rpc.ts'
@@ -99,7 +100,8 @@ test('each request needs the recorded permissions, and shows only what they cove
 
 test('a caller without the permission cannot have the server validate a write, which may contact other hosts', async () => {
   const { store, env } = permissionFixture().cluster
-  const validating = { ...env, validateAuthMethod: assert.fail, validateExtension: assert.fail } as typeof env
+  const validate = () => assert.fail('it was validated')
+  const validating = { ...env, validateAuthMethod: validate, validateExtension: validate }
   const AuthMethod = { Name: 'sso', Type: 'jwt' } as AclAuthMethod
   const Entry = entry('service-defaults', 'web', { EnvoyExtensions: [{ Name: 'builtin/lua' }] })
   const requests = {
@@ -108,7 +110,13 @@ test('a caller without the permission cannot have the server validate a write, w
     'ConfigEntry.Apply': { Op: 'upsert', Entry },
   }
   for (const [method, args] of Object.entries(requests)) {
-    const validation = (methods[method as Method] as Write<Method>).before!(store, args, denyAll, validating)
+    const validation = (methods[method as Method] as Write<Method>).before!(store, args as never, denyAll, validating)
     await assert.rejects(validation, { code: 'permission-denied' }, method)
   }
+})
+
+test('the refusal of a long name does not tell a caller without permission whether that service exists', () => {
+  const Name = 'n'.repeat(CHAIN_NAME_LENGTH_MAX + 1)
+  const get = () => permissionFixture().cluster.call('DiscoveryChain.Get', { Name }, denyAll)
+  assert.throws(get, { code: 'permission-denied' })
 })

@@ -211,6 +211,11 @@ suite('the agent API of servers with agent_api', () => {
     assert.ok('backup-1' in listed && 's' in listed)
     await refused(send('PUT', REGISTER, service('backup-1')), 409, /configuration files/)
     await refused(send('PUT', REGISTER, service('g', { Check: { CheckID: 'backup-ran', TTL: '1h' } })), 409, /taken/)
+    // Only a token that may write the service learns of such a conflict.
+    const reader = await mesh.token({ rules: 'service "secret" { policy = "read" }' })
+    const check = { ID: 'backup-ran', Name: 'f', ServiceID: 's', TTL: '1h' }
+    await refused(send('PUT', REGISTER, service('backup-1'), reader), 403, /'service:write' on "web"/)
+    await refused(send('PUT', '/v1/agent/check/register', check, reader), 403, /'service:write' on "secret"/)
   })
 
   test('creates the node again after its removal, when a failed heartbeat leads to a registration', async () => {

@@ -90,6 +90,14 @@ suite('federated datacenters', { timeout: 240_000 }, () => {
     }
   })
 
+  test('a secondary passes the deletion of a global token to the primary only for a caller that may write ACLs', async () => {
+    const path = '/v1/acl/token/5e0ff3d2-0000-4111-8222-333344445555'
+    const { AccessorID, SecretID } = await second.must<Token>('PUT', '/v1/acl/token', { Local: true })
+    const { body } = await second.request('DELETE', path, undefined, SecretID)
+    // In the primary, the caller would be anonymous.
+    assert.match(body, new RegExp(`'${AccessorID}' lacks permission 'acl:write'`))
+  })
+
   test('a subscription with a local token is anonymous in another datacenter', async () => {
     const subscription = await subscribeHealth({ host: second.address, port: second.ports.server }, 'web', {
       Token: local,

@@ -39,10 +39,15 @@ suite('establishing a peering', () => {
   let west: Node
   let eastServer: Node
   let westServer: Node
+  let beforeIpv6Dial: (() => Promise<unknown>) | undefined
   before(async () => {
     const wrapHost = (host: Host): Host => ({
       ...host,
-      dial: (to, timeoutMs) => host.dial(to.host === IPV6 ? { ...to, host: '127.0.0.1' } : to, timeoutMs),
+      async dial(to, timeoutMs) {
+        if (to.host !== IPV6) return host.dial(to, timeoutMs)
+        await beforeIpv6Dial?.()
+        return host.dial({ ...to, host: '127.0.0.1' }, timeoutMs)
+      },
     })
     const [acceptor, dialer] = await Promise.all([
       all.start('east', { config: { locality: { region: 'eu', zone: 'a' } } }),
@@ -224,6 +229,20 @@ suite('establishing a peering', () => {
     assert.deepEqual(decodePeeringToken(token).ManualServerAddresses, [bracketed])
     await establish('six', changed(token, { ManualServerAddresses: [bare], ServerAddresses: null }))
     await untilState(west, 'six', 'ACTIVE')
+  })
+
+  test('no peering is stored for a token that loses its policy while the peer is contacted', async (t) => {
+    const { AccessorID, SecretID } = await west.consul.acl.tokens.create({ Policies: [{ Name: 'global-management' }] })
+    const ServerAddresses = [`[${IPV6}]:${eastServer.ports.grpcTls}`]
+    const PeeringToken = changed(await generate('revoked'), { ServerAddresses })
+    beforeIpv6Dial = () => {
+      beforeIpv6Dial = undefined
+      return west.consul.acl.tokens.update(AccessorID, { Policies: [] })
+    }
+    t.after(() => east.consul.peering.delete('revoked'))
+    const { peering } = connect({ address: west.agent.http, token: SecretID })
+    await assertRefused(peering.establish({ PeerName: 'revoked', PeeringToken }), 403, /'peering:write'/)
+    assert.equal(await west.consul.peering.get('revoked'), null)
   })
 
   test("the internal PeeringWrite stores a peering under an ID of the server's choice", async () => {

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as settle } from 'node:timers/promises'
+import { rule, tokenWith } from '../../../../test/support/authorizers.ts'
 import { silentLog } from '../../../base/logging/log.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { allowAll } from '../../../core/acl/authorizer.ts'
@@ -14,14 +15,18 @@ import type { NodeService } from '../../../model/catalog/catalog.ts'
 import type { ResourceSet, ResourceType } from '../../../model/envoy/resources.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { NO_INTENTION } from '../../../model/mesh/intention.ts'
-import { RevocableToken } from '../../acl/resolved-token.ts'
+import { RevocableToken, staticToken } from '../../acl/resolved-token.ts'
 import { makeProxyConfigs, type ProxyConfigsDeps } from './proxy-configs.ts'
 
 const GATEWAY: NodeService = { ...webProxy(), Kind: 'terminating-gateway', Service: 'gateway' }
 const link = (Name: string) => ({ Service: { Name }, ServiceKind: 'service', CAFile: '' })
 
-/** One proxy of an agent under default deny. Its blocking reads return on `change`. */
-async function watch(t: TestContext, service: NodeService, hasCa = true) {
+/**
+ * One proxy of an agent under default deny. Its blocking reads return on `change`.
+ * @param tokens those of its registration and its stream, as the texts of their rules. Without them, all is allowed.
+ */
+async function watch(t: TestContext, service: NodeService, hasCa = true, tokens = { registration: '', stream: '' }) {
+  const calls: string[] = []
   const state = { service, hasCa, sources: ['billing'], serial: 1, token: new RevocableToken(allowAll, undefined) }
   const waiting: ((value?: unknown) => void)[] = []
   const nextChange = () => new Promise((done) => waiting.push(done))
@@ -42,10 +47,11 @@ async function watch(t: TestContext, service: NodeService, hasCa = true) {
       datacenter: 'dc1',
       domain: 'consul.',
       nextChange,
-      services: () => [{ service: state.service, token: '' }],
+      services: () => [{ service: state.service, token: tokens.registration }],
     },
     stopping: new Cancellation(),
-    async call(method: string, { MinQueryIndex }: { MinQueryIndex?: number }) {
+    async call(method: string, { MinQueryIndex, Token }: { MinQueryIndex?: number; Token?: string }) {
+      calls.push(`${method} ${Token}`)
       if (MinQueryIndex) await nextChange()
       while (method === 'ConnectCA.Roots' && !state.hasCa) await nextChange()
       return replies[method]?.() ?? new Promise(() => {})
@@ -59,19 +65,20 @@ async function watch(t: TestContext, service: NodeService, hasCa = true) {
   const configs = makeProxyConfigs({
     host: withScheduler({ now: () => 0, wake: () => () => {}, soon: queueMicrotask, random: seededRandom(1) }),
     backend,
-    resolveToken: () => state.token,
+    resolveToken: (rules: string) => (rules === '' ? state.token : staticToken(tokenWith(rules))),
     ipv6: false,
     defaultAllow: false,
     log: silentLog,
   } as unknown as ProxyConfigsDeps)
   let latest: ResourceSet | undefined
   const stop = configs.watch(
-    { serviceId: service.ID, nodeName: '', token: '', envoyVersion: '' },
+    { serviceId: service.ID, nodeName: '', token: tokens.stream, envoyVersion: '' },
     { registration() {}, resources: (resources) => (latest = resources), failed: assert.ifError },
   )
   t.after(stop)
   await settle()
   return {
+    calls,
     /** The encoded resources, in which strings are readable. */
     text: (type: ResourceType) => Buffer.concat([...latest![type].values()].map(({ bytes }) => bytes)).toString(),
     isFallback: () => latest?.isFallback,
@@ -161,4 +168,25 @@ test("the down policy changes neither the default action nor a gateway's service
       assert.match(proxy.text('listeners'), /svc\/shop/)
     }
   }
+})
+
+const withToken = (t: TestContext, service: NodeService, rules: string) =>
+  watch(t, service, true, { registration: rules, stream: rules })
+
+test("a proxy uses its stream's token if that of its registration cannot represent it, and waits if neither can", async (t) => {
+  const [reader, writer] = [rule('service', 'web', 'read'), rule('service', 'web', 'write')]
+  const proxy = await watch(t, webProxy(), true, { registration: reader, stream: writer })
+  assert.ok(proxy.calls.includes(`Intention.Match ${writer}`))
+  assert.ok(!proxy.calls.some((call) => call.endsWith(reader)))
+  assert.equal((await withToken(t, webProxy(), reader)).isConfigured(), false)
+})
+
+test('a terminating gateway serves a service only with write access to it and read access to its intentions', async (t) => {
+  const serves = async (db: string) => {
+    const proxy = await withToken(t, GATEWAY, `${rule('service', 'gateway', 'write')} service "db" { ${db} }`)
+    return /db 1/.test(proxy.text('secrets'))
+  }
+  assert.equal(await serves('policy = "write"'), true)
+  assert.equal(await serves('policy = "read"'), false)
+  assert.equal(await serves('policy = "write" intentions = "deny"'), false)
 })

@@ -148,7 +148,10 @@ function settingsOf(self: Record<string, unknown>): AgentReport['Self'] {
   return { Config, DebugConfig: settings, Stats }
 }
 
-function sharedIdsOf({ services, rivalryOf }: DiagnosticsDeps, viewer: Authorizer): Pick<AgentReport, 'SharedIDs'> {
+export function sharedIdsOf(
+  { services, rivalryOf }: DiagnosticsDeps,
+  viewer: Authorizer,
+): Pick<AgentReport, 'SharedIDs'> {
   const found = services().flatMap(({ service: { ID } }) => {
     const rivalry = rivalryOf?.(ID)
     const isVisible = rivalry?.instances.every(({ Service }) => viewer.allowed('service', 'read', Service))

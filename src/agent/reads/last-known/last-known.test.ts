@@ -213,13 +213,14 @@ test('the outage of another datacenter goes on when restarted servers have forgo
 test('answers from elsewhere outlast a change of rules that still read everything', () =>
   withAgent(async (_, { lookUp, recorder }) => {
     for (const more of [{ Datacenter: 'dc2' }, { PeerName: 'east' }]) await lookUp('web', more)
-    const readable = (services: string) => {
-      const Rules = `node_prefix "" { policy = "read" } service_prefix "${services}" { policy = "read" }`
+    const readable = (services: string, nodes = '') => {
+      const Rules = `node_prefix "${nodes}" { policy = "read" } service_prefix "${services}" { policy = "read" }`
       const authorizer = makeCompiler('deny')([{ ID: 'p', Rules } as AclPolicy], 'a')
       return Array.from(recorder.answers.all(), (answer) => answer.isReadableBy(authorizer))
     }
     assert.deepEqual(readable(''), [true, true])
     assert.deepEqual(readable('web'), [false, false])
+    assert.deepEqual(readable('', 'n'), [false, false])
   }))
 
 test('a large answer follows a departure within a moment', () =>

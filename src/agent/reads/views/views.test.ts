@@ -4,13 +4,16 @@
 
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
+import { rule, tokenWith } from '../../../../test/support/authorizers.ts'
 import { anEntry, aService } from '../../../../test/support/cluster.ts'
 import { CACHES } from '../../../base/cache/cache-budget.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
 import { RETENTIONS } from '../../../core/live/policies.ts'
 import { VIEW_PROBE_INTERVAL_MS as PROBE_INTERVAL_MS } from '../../../core/servers/health.ts'
+import type { AclToken } from '../../../model/acl/acl.ts'
 import { noArchive } from '../../../model/cluster/snapshot.ts'
+import { RevocableToken } from '../../acl/resolved-token.ts'
 import {
   CANDIDATES_MAX,
   Candidates,
@@ -586,4 +589,15 @@ suite('a view of a large service', () => {
     const other = instances({ ...large, value: 'b' })
     assert.ok([...matchInstances(streamed, other)].length === 0 && !sameResult(resultOf(streamed), resultOf(other)))
   })
+})
+
+test('a view streams only for a token that reads everything, since a stream does not say that it was filtered', async () => {
+  async function streams(nodes: string, services: string): Promise<number> {
+    const world = setup({ streaming: true })
+    const authorizer = tokenWith(rule('node', nodes, 'read') + rule('service', services, 'read'))
+    world.token = new RevocableToken(authorizer, {} as AclToken)
+    await world.warm('web', { Token: 'secret' })
+    return world.streams.length
+  }
+  assert.deepEqual([await streams('*', '*'), await streams('n', '*'), await streams('*', 'web')], [1, 0, 0])
 })

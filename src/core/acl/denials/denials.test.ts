@@ -1,19 +1,15 @@
 /** From the text of an error to a rule that allows the request, and the bounds of the record. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { tokenWith } from '../../../../test/support/authorizers.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../../model/acl/acl.ts'
 import { parseAclError } from '../../../model/acl/denial-text.ts'
 import { type Access, RESOURCES, type Resource } from '../authorizer.ts'
 import { denied } from '../denied.ts'
-import { makeAuthorizer, Permissions } from '../permissions.ts'
-import { parseRules } from '../rules.ts'
 import { isUnnamed, needsOfError } from './needs.ts'
 import { DenialRecord, type DenialRow, RETENTION_MS, SHARED_ROWS_MAX, TOKEN_ROWS_MAX, TOKENS_MAX } from './record.ts'
 import { ruleOf } from './rule.ts'
-
-const tokenWith = (rules: string, accessor = 'a1') =>
-  makeAuthorizer(new Permissions(parseRules(rules)), 'deny', accessor)
 
 function needAfter(rules: string, resource: Resource, access: Access, name: string, accessor?: string) {
   const token = tokenWith(rules, accessor)
@@ -125,4 +121,8 @@ test('the record counts repeats, keeps the latest tokens, and forgets after an h
   const { count, firstAt, lastAt } = record.list(0).find(({ accessor }) => accessor === 'steady')!
   assert.deepEqual([count, firstAt, lastAt], [2 * TOKENS_MAX, 0, 2 * TOKENS_MAX - 1])
   assert.deepEqual(record.list(RETENTION_MS + lastAt), [])
+})
+
+test('the rule for the intentions of all services grants no access to the services', () => {
+  assert.doesNotMatch(ruleOf(needAfter('', 'intention', 'write', '*')), /policy += "write"/)
 })

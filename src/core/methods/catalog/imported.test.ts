@@ -19,6 +19,8 @@ test('imported data requires write access to any service, or read access to all 
   // A rule for a name applies only to the local object of that name.
   assert.deepEqual(readable(allowing(['service', 'read', 'web'], ['node', 'read', 'web'])), [false, false])
   assert.equal(importedAuthorizer(allowing(['operator', 'read', ''])).allowed('operator', 'read', ''), true)
+  const reader = importedAuthorizer(allowing(['service', 'read-all', '']))
+  assert.deepEqual([reader.allowed('operator', 'read', ''), reader.allowed('service', 'write', 'web')], [false, false])
 })
 
 test('a read with PeerName returns the data imported from that peer', () => {

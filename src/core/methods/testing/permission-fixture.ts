@@ -31,7 +31,7 @@ export const check = (CheckID: string, fields: Partial<HealthCheck> = {}) =>
 export const lease = (CheckID: string, ServiceID: string) =>
   check(CheckID, { ServiceID, Status: 'passing', Definition: { ...NO_DEFINITION, TTL: 1e10 } })
 export const entry = (Kind: ConfigEntry['Kind'], Name: string, fields: object = {}) =>
-  completeEntry({ Kind, Name, ...fields } as ConfigEntry)
+  completeEntry({ Kind, Name, ...fields } as never) as ConfigEntry
 export const intention = (SourceName: string, DestinationName: string, ID = ''): Intention => ({
   ...NO_INTENTION,
   ID,
@@ -85,7 +85,7 @@ export function permissionFixture(methods?: Partial<MethodTable>) {
   call('Agentless.RegisterService', { ...onShared, Service: service('task'), Checks: [] })
   // It has the ID that the other service's maintenance would take.
   const squatter = check('_service_maintenance:task', { Node: SHARED, ServiceID: 'job' })
-  apply({ type: 'Register', body: { Node: SHARED, SkipNodeUpdate: true, Checks: [squatter] } })
+  apply({ type: 'Register', body: { Node: SHARED, Address: '', SkipNodeUpdate: true, Checks: [squatter] } })
   const Coord = { Vec: [0], Error: 1, Adjustment: 0, Height: 0 }
   apply({ type: 'CoordinateBatchUpdate', body: [{ Node: 'alpha', Segment: '', Coord }] })
   const { Nodes: MeshGateways } = call('Health.ServiceNodes', { ServiceName: 'db' })

@@ -14,6 +14,7 @@ import { ROUTES } from '../routes.ts'
 import { Exchange, type HttpContext } from './exchange.ts'
 import { LocalRequests } from './local-requests.ts'
 import { NO_PARAMS } from './params.ts'
+import { withReservation } from './reserved-writes.ts'
 
 function authorize(token: string): Authorizer {
   if (token === 'invented') throw new ConsulError('acl-not-found')
@@ -25,13 +26,21 @@ function authorize(token: string): Authorizer {
 function setup() {
   const contexts: CallContext[] = []
   const call = async (_method: Method, _args: object, context: CallContext) => void contexts.push(context)
-  const backend = { ...withScheduler({ ...NODE_LOOP }), registry: NO_METRICS, authorize, call }
-  function send(method: string, token: string, tenant?: string) {
+  const writeOrder = { reserve: () => ({ release() {} }) }
+  const backend = {
+    self: { datacenter: 'dc1' },
+    ...withScheduler({ ...NODE_LOOP }),
+    registry: NO_METRICS,
+    authorize,
+    call,
+    writeOrder,
+  }
+  function send(method: string, token: string, tenant?: string, path = '') {
     const listeners: (() => void)[] = []
-    const request = { method, header: () => token, onAbort: (run: () => void) => listeners.push(run) }
+    const request = { method, remote: {}, header: () => token, onAbort: (run: () => void) => listeners.push(run) }
     const context = { backend } as unknown as HttpContext
     const activity = { method, identity: { tenant } }
-    const exchange = new Exchange(context, request as unknown as HttpRequest, '', NO_PARAMS, '', activity)
+    const exchange = new Exchange(context, request as unknown as HttpRequest, path, NO_PARAMS, '', activity)
     return { exchange, hangUp: () => listeners.map((run) => run()) }
   }
   return { local: new LocalRequests(backend, IGNORE_LIMITS), send, contexts }
@@ -76,4 +85,17 @@ test('a revocation outlasts its client, unless its token is known to have no rig
   for (const token of ['writer', 'down', 'unreachable']) assert.ok(await outlasts('Catalog.Deregister', token), token)
   for (const token of ['', 'invented', 'one-key']) assert.ok(!(await outlasts('Catalog.Deregister', token)), token)
   assert.deepEqual([await outlasts('ACL.Logout', 'one-key'), await outlasts('ACL.Logout', '')], [true, false])
+})
+
+test('a large write outlasts its client only if its token may make such a write', async () => {
+  const { send } = setup()
+  async function outlasts(path: string, token: string): Promise<boolean> {
+    const { exchange, hangUp } = send('PUT', token, undefined, path)
+    await withReservation(exchange, routeOf(path), () => ({ status: 200, headers: [] }))
+    hangUp()
+    await tick()
+    return exchange.reserved!.context.signal?.aborted !== true
+  }
+  for (const path of ['/v1/catalog/register', '/v1/agent/service/register'])
+    assert.deepEqual([await outlasts(path, 'writer'), await outlasts(path, 'one-key')], [true, false], path)
 })
