@@ -12,7 +12,7 @@ jobs:
       image: node:22-bookworm
       # The tests create namespaces and mount file systems.
       options: --privileged --init
-    timeout-minutes: 240
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@v5
         with:
@@ -26,4 +26,19 @@ jobs:
         with:
           go-version: stable
           cache: false
+      - name: Download Consul 1.16.4 for the interop tests
+        shell: bash
+        run: |
+          cd "$(mktemp -d)"
+          archive=consul_1.16.4_linux_amd64.zip
+          for file in "$archive" consul_1.16.4_SHA256SUMS; do
+            curl --fail --silent --show-error --location --retry 3 --remote-name \
+              "https://releases.hashicorp.com/consul/1.16.4/$file"
+          done
+          # This also fails if the list has no line for the archive.
+          awk -v name="$archive" '$2 == name' consul_1.16.4_SHA256SUMS | sha256sum --check --strict
+          unzip -q "$archive" consul
+          # Some tests run as nobody, and none may find it on the PATH.
+          install -D -m 755 consul /opt/consul-1.16.4/consul
+          echo REAL_CONSUL_1_16=/opt/consul-1.16.4/consul >>"$GITHUB_ENV"
       - run: .ci/run --full
