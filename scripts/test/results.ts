@@ -64,13 +64,23 @@ export function merge(all: readonly Results[]): Results {
   }
 }
 
-/** @returns the skips by reason, the repeated files, the failures, and the totals as the last line */
+/** The reason of `NO_CONSUL_1_16` in test/support/real-consul.ts. */
+const LACKS_CONSUL = /^needs Consul 1\.16\.4\b/
+
+function skipsWithoutConsul(skips: readonly Skip[]): string[] {
+  const files = skips.filter(({ reason }) => LACKS_CONSUL.test(reason)).map(({ file }) => file)
+  const count = `${files.length} tests or suites in ${new Set(files).size} files`
+  return files.length === 0 ? [] : [`skipped for lack of Consul 1.16.4 (REAL_CONSUL_1_16): ${count}`]
+}
+
+/** @returns the skips by reason, the repeated files, the failures, the skips without Consul, and last the totals */
 export function summary({ passed, failures, skips, repeated }: Results): string {
-  const reasons = [...Map.groupBy(skips, ({ reason }) => reason)]
+  const reasons = [...Map.groupBy(skips, ({ reason }) => reason)].filter(([reason]) => !LACKS_CONSUL.test(reason))
   return [
     ...reasons.map(([reason, { length }]) => `skipped ${length}: ${reason}`),
     ...repeated.map((timeout) => `REPEATED ${timeout}`),
     ...failures.map((failure) => `FAILED ${failure}`),
+    ...skipsWithoutConsul(skips),
     `${passed} passed, ${failures.length} failed${skips.length > 0 ? `, ${skips.length} skipped` : ''}`,
   ].join('\n')
 }

@@ -9,6 +9,7 @@
  * (test/support/gate.ts). `--verbose` prints each test and its output, and is the default for a single file.
  * PROCONSUL_TEST_RESULTS names a file to write the results to, for verdict.ts, and PROCONSUL_TEST_TIMES one to append
  * each file's times to. PROCONSUL_TEST_CACHE names a folder in which several runs share their compile cache.
+ * PROCONSUL_TEST_RECORD names the record of a run that can resume (resume.ts).
  */
 import { appendFileSync, createWriteStream, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
@@ -23,7 +24,8 @@ import { FILE_TIMEOUT_MS, runUntil } from './file-deadline.ts'
 import { isInGate } from './full-only.ts'
 import { describeFailures, Progress } from './progress.ts'
 import type { FileTime } from './record-time.ts'
-import { type Results, resultsOf, summary } from './results.ts'
+import { merge, type Results, resultsOf, summary } from './results.ts'
+import { resume } from './resume.ts'
 import { runFiles } from './run-files.ts'
 import { isBackground, isTier, ROOT, select } from './tiers.ts'
 
@@ -64,7 +66,8 @@ const concurrency = Number(values.concurrency)
 if (!Number.isInteger(concurrency) || concurrency < 1) throw new Error('--concurrency must be a positive integer')
 const fromRoot = (path: string) => relative(ROOT, resolve(path)).replaceAll(sep, '/')
 const selectors = positionals.map((each) => (isTier(each) ? each : fromRoot(each)))
-const files = select(selectors.length > 0 ? selectors : [values.tier]).filter((file) => !values.gate || isInGate(file))
+const wanted = select(selectors.length > 0 ? selectors : [values.tier]).filter((file) => !values.gate || isInGate(file))
+const { files, earlier, record } = resume(process.env.PROCONSUL_TEST_RECORD, wanted)
 const common: RunOptions = { execArgv: EXEC_ARGV, timeout: TEST_TIMEOUT_MS, testNamePatterns: values.name }
 
 const { PROCONSUL_TEST_RESULTS, PROCONSUL_TEST_TIMES } = process.env
@@ -74,7 +77,8 @@ const timesPath = join(home, 'times.jsonl')
 writeFileSync(timesPath, '')
 setEnvironment()
 
-const results = await (values.coverage ? runWithCoverage() : files.length === 1 ? runOne() : runMany())
+const running = values.coverage ? runWithCoverage() : files.length === 1 && !record ? runOne() : runMany()
+const results = merge([...earlier, await running])
 reportTimes()
 console.log(summary(results))
 if (PROCONSUL_TEST_RESULTS) writeFileSync(PROCONSUL_TEST_RESULTS, JSON.stringify(results))
@@ -117,6 +121,7 @@ async function runMany(): Promise<Results> {
         const events: TestEvent[] = await Readable.from(runUntil(deadline, file, options)).toArray()
         await print(events)
         progress.finish(file)
+        record?.(file, resultsOf(events))
         return events
       },
     }),
@@ -157,7 +162,7 @@ function reportTimes(): void {
 function setEnvironment(): void {
   process.chdir(ROOT)
   for (const name of Object.keys(process.env)) {
-    if (/^(CONSUL_|VAULT_|NOMAD_|AWS_|XDG_\w+_HOME$|PROCONSUL_TEST_(RESULTS|GATE)$)/.test(name))
+    if (/^(CONSUL_|VAULT_|NOMAD_|AWS_|XDG_\w+_HOME$|PROCONSUL_TEST_(RESULTS|RECORD|GATE)$)/.test(name))
       delete process.env[name]
   }
   Object.assign(process.env, {

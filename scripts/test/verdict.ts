@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ALLOWED_SKIPS, isAllowed, readAllowedSkips } from './allowed-skips.ts'
 import { merge, noResults, type Results, summary } from './results.ts'
+import { earlierFailures } from './resume.ts'
 
 const { values, positionals } = parseArgs({ options: { full: { type: 'boolean' } }, allowPositionals: true })
 const [folder, ...failedSteps] = positionals
@@ -34,5 +35,6 @@ const total: Results = {
   failures: [...failures, ...timeouts, ...new Set(unlisted), ...failedSteps],
   skips: skips.filter((skip) => isAllowed(skip, allowed)),
 }
+for (const line of earlierFailures(process.env.PROCONSUL_TEST_RECORD)) console.log(line)
 console.log(summary(total))
 process.exitCode = total.failures.length > 0 ? 1 : 0
