@@ -71,7 +71,9 @@ const MAY_IMPORT: Record<string, string[]> = {
   client: ['api', 'host', 'base'],
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** Code shared by the commands. */
-  cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts'],
+  cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts', 'cli/rollback'],
+  /** Recognizes stored features with the servers' own code. */
+  'cli/rollback': ['cli', 'api', 'agent/config', 'core/*', 'wire/*', 'host', 'base', 'model'],
   /** Runs the resolver itself if the agent cannot explain a name, and tries to join if the agent cannot. */
   'cli/doctor': [
     'cli',
@@ -100,7 +102,18 @@ const MAY_IMPORT: Record<string, string[]> = {
     'base',
     'model',
   ],
-  'cli/take-over': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/servers', 'host', 'base', 'model'],
+  'cli/take-over': [
+    'cli',
+    'cli/agent',
+    'cli/rollback',
+    'client',
+    'api',
+    'agent/*',
+    'core/servers',
+    'host',
+    'base',
+    'model',
+  ],
   'cli/containers/core': ['api', 'base', 'model'],
   'cli/containers': ['cli', 'cli/containers/core', 'api', 'host', 'base'],
   'cli/dns-setup': ['cli', 'cli/doctor', 'cli/take-over', 'api', 'core/dns', 'host', 'base'],
@@ -128,6 +141,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'cli/cluster',
     'cli/doctor',
     'cli/envoy',
+    'cli/rollback',
     'api',
     'agent/*',
     'core/xds',

@@ -6,6 +6,7 @@ import { gatherSettings } from '../../agent/config/input/sources.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { attempt } from '../../base/attempt.ts'
 import type { Host } from '../../host/host.ts'
+import { type CheckedSettings, checkSettings } from '../rollback/settings.ts'
 
 export interface Invocation {
   args: string[]
@@ -25,12 +26,22 @@ export function loadAgentConfig({ workingDirectory, ...sources }: ConfigRequest)
 }
 
 /** Reads the files without validating them, so it works for a configuration that only Consul accepts. */
-export function configuredPaths({ args, workingDirectory }: Invocation): { dataDir?: string; configPaths: string[] } {
+export function configuredPaths({ args, workingDirectory }: Invocation): {
+  dataDir?: string
+  configPaths: string[]
+  format: string
+} {
   attempt(() => process.chdir(workingDirectory))
   const found = attempt(() => gatherSettings({ args }, nodeConfigDisk))
   const dataDir = found?.settings.data_dir
   return {
     configPaths: (found?.paths ?? []).map((path) => resolve(workingDirectory, path)),
+    format: found?.format ?? '',
     ...(typeof dataDir === 'string' && dataDir !== '' && { dataDir: resolve(workingDirectory, dataDir) }),
   }
+}
+
+export function rejectedSettings({ args, workingDirectory }: Invocation): CheckedSettings {
+  attempt(() => process.chdir(workingDirectory))
+  return checkSettings(args)
 }

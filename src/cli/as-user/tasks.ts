@@ -7,7 +7,8 @@ import { makeLog } from '../../base/logging/log.ts'
 import { addGuard, removeGuard } from '../../host/consul-data/stale-guard.ts'
 import { markUnstarted, preventFirstStart } from '../../host/disk/first-start.ts'
 import { progressLines } from '../migrate/data.ts'
-import { configuredPaths, loadAgentConfig } from './config.ts'
+import { checkDataDir } from '../rollback/data-dir.ts'
+import { configuredPaths, loadAgentConfig, rejectedSettings } from './config.ts'
 import * as data from './data.ts'
 import { identifyProgram } from './program.ts'
 import { readText, writeText } from './text-file.ts'
@@ -28,6 +29,8 @@ function migrate(options: Pick<MigrateOptions, 'from' | 'to' | 'nested' | 'isPri
 export const TASKS = {
   loadAgentConfig,
   configuredPaths,
+  rejectedSettings,
+  checkDataDir,
   identifyProgram,
   migrate,
   readText,

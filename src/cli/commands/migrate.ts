@@ -30,9 +30,14 @@ export const commands = {
 
 Each directory contains the configuration of one agent. The token must be able to read everything: use a management token, or one with operator:read, acl:read, and read access to all agents, nodes and services.
 
+With -back, it checks the way back from a Proconsul agent to Consul 1.16 instead. It names the settings in the files that Consul rejects, and what Consul would lose of the agent's services and, on a server, of the cluster's data. For that it reads a snapshot, which needs a management token.
+
+    $ consul migrate check -back /etc/consul.d
+
 The exit code is 0 if no feature in use would be lost, and 2 if one would be or if something could not be checked. The command changes nothing.`,
     flags: [
       ...ALL_HTTP_FLAGS,
+      boolFlag('back', 'Check the way back from this Proconsul agent to Consul 1.16.'),
       stringFlag('format', 'Output format: "pretty" or "json".', '"pretty"'),
       stringFlag('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
     ],
@@ -41,6 +46,12 @@ The exit code is 0 if no feature in use would be lost, and 2 if one would be or 
       if (!['pretty', 'json'].includes(format)) return fail(io, `Invalid format "${format}": must be pretty or json`)
       const configFormat = flags['config-format'] ?? ''
       if (!['', 'json', 'hcl'].includes(configFormat)) return fail(io, "-config-format must be either 'hcl' or 'json'")
+      if (flags.back) {
+        const { checkRollback } = await import('../rollback/check.ts')
+        const options = { paths, configFormat, isJson: format === 'json' }
+        const check = (consul: Consul) => checkRollback(io, consul, options)
+        return withAgent(io, flags, 'Error querying the agent', check, undefined, { ignoresFiltering: true })
+      }
       const { BULK_RATE, Throttle, throttled } = await import('../throttle.ts')
       const throttle = new Throttle(BULK_RATE)
       const check = async (consul: Consul) => {

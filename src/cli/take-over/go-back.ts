@@ -3,10 +3,12 @@ import { existsSync } from 'node:fs'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { splitHostPort } from '../../base/net/host-port.ts'
+import { escapeControlsInLines } from '../../base/text/controls.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { fileIdOf } from '../../host/consul-data/process-files.ts'
 import { asUser } from '../as-user/run.ts'
 import { fail } from '../command.ts'
+import { formatFindings } from '../rollback/finding.ts'
 import { wayBack } from './describe.ts'
 import { oldUserOf } from './directories.ts'
 import { leadsThrough } from './executable.ts'
@@ -19,6 +21,7 @@ import { noteRunningUnits } from './other-units.ts'
 import { savedExecutable } from './paths.ts'
 import { readRecord, removeRecord, writeRecord } from './record.ts'
 import { preventVote, rollBack, startConsul, stopProconsul } from './roll-back.ts'
+import { checkBeforeRollback, type RollbackCheck } from './rollback-check.ts'
 import type { Servers } from './servers.ts'
 import { release } from './service.ts'
 import type { Session } from './session.ts'
@@ -31,14 +34,24 @@ const ignore = () => undefined
 /** What a server starts with: nothing, so that it gets the state from the others, or Consul's last data. */
 export type ServerData = 'empty' | 'old'
 
-export async function goBack(session: Session, name: string, data: ServerData | undefined): Promise<number> {
+/** @param isDryRun ends after the checks that change nothing */
+export async function goBack(
+  session: Session,
+  name: string,
+  data: ServerData | undefined,
+  isDryRun: boolean,
+): Promise<number> {
   const { io } = session
   const service = await readService(name)
   const record = readRecord(service.unit)
   if (record === undefined)
     return fail(io, `No take-over of ${service.unit} is on record. See: consul help guides/migrate going-back`)
   const { plan } = record
-  const hasNotVoted = record.phase === 'switched' && plan.isServer && (await preventVote(plan))
+  if (isDryRun && record.phase === 'preparing') {
+    io.out('The take-over was interrupted, and would be undone. Nothing was changed.')
+    return 0
+  }
+  const hasNotVoted = !isDryRun && record.phase === 'switched' && plan.isServer && (await preventVote(plan))
   if (record.phase === 'preparing' || hasNotVoted) {
     await rollBack(session, { ...record, units: await noteRunningUnits(record) })
     io.out('The interrupted take-over is undone.')
@@ -60,11 +73,19 @@ export async function goBack(session: Session, name: string, data: ServerData | 
     const canAsk = plan.isServer || (await problem().catch(() => false)) !== false
     if (!isConsul) {
       if (found !== undefined) await checkExecutable(plan, found.executable)
-      await checkConsul(record, (await asUser(user, 'configuredPaths', launch)).configPaths)
+      const validated = await validate(record, await asUser(user, 'configuredPaths', launch))
+      const getsState = plan.isServer && data === 'empty'
+      await report(session, { record, launch, user, validated, health: getsState ? health.get : undefined })
       if (plan.isServer && data === 'old') {
         const servers = await health.get().then(({ servers }) => servers, ignore)
         staysStopped = !(await checkAllStopped(session, record, servers)).isAlone
       }
+    }
+    if (isDryRun) {
+      io.out(`${plan.unit} would return to Consul on ${plan.oldDir}. Nothing was changed.`)
+      return 0
+    }
+    if (!isConsul) {
       if (plan.isServer && data === 'empty') {
         const { servers } = await health.get()
         if (servers !== undefined)
@@ -107,14 +128,28 @@ async function checkExecutable(plan: Plan, started: string): Promise<void> {
   )
 }
 
-async function checkConsul({ plan }: TakeOverRecord, configPaths: readonly string[]): Promise<void> {
+/** @returns the output of the saved Consul's `validate`, or undefined without configuration files */
+async function validate(
+  { plan }: TakeOverRecord,
+  { configPaths, format }: { configPaths: readonly string[]; format: string },
+): Promise<string | undefined> {
   const saved = savedExecutable(plan.executable)
   if (!existsSync(saved)) throw new Error(`Consul's executable is missing: install it as ${saved}`)
   if (!existsSync(plan.oldDir)) throw new Error(`Consul's data directory ${plan.oldDir} is missing`)
-  if (configPaths.length === 0) return
-  // Its other errors may be about settings that the unit passes as flags.
-  const output = await runProgram(saved, ['validate', ...configPaths], plan.owner).catch(messageOf)
-  if (output.includes('invalid config key')) throw new Error(`the configuration has keys that Consul lacks: ${output}`)
+  if (configPaths.length === 0) return undefined
+  const flags = format === '' ? [] : [`-config-format=${format}`]
+  return runProgram(saved, ['validate', ...flags, ...configPaths], plan.owner).catch(messageOf)
+}
+
+/** Prints what Consul would reject or lose, and throws if no agent would run afterwards. */
+async function report(session: Session, check: RollbackCheck): Promise<void> {
+  const { findings, isFatal } = await checkBeforeRollback(session, check)
+  if (session.signal.aborted) throw new Error('it was interrupted, and nothing was changed')
+  if (findings.length > 0) session.io.out(`${formatFindings(findings)}\n`)
+  if (check.validated?.includes('invalid config key'))
+    throw new Error(`the configuration has keys that Consul lacks: ${escapeControlsInLines(check.validated)}`)
+  if (isFatal && !session.force)
+    throw new Error('Consul would not run, so nothing was changed. See: consul help guides/migrate going-back')
 }
 
 /** The addresses of the servers, from the first that responds. */

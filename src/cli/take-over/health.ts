@@ -56,7 +56,7 @@ export function healthOnceStarted(
 }
 
 /** The environment may name another agent, so only a flag takes precedence over the configured address. */
-function apiOf({ io, http }: Session, config: RuntimeConfig): Consul {
+export function apiOf({ io, http }: Session, config: RuntimeConfig, token?: string): Consul {
   if (http['http-addr'] !== undefined) return agentClient(http, io, {})
   const scheme = config.ports.http >= 0 ? 'http' : 'https'
   const [address] = config.addresses[scheme]
@@ -67,5 +67,5 @@ function apiOf({ io, http }: Session, config: RuntimeConfig): Consul {
   const certFile = http['client-cert'] || io.env.CONSUL_CLIENT_CERT
   const keyFile = http['client-key'] || io.env.CONSUL_CLIENT_KEY
   const options = certFile && keyFile ? readKeyPair(certFile, keyFile) : config.tls.https.options
-  return ownApi(url, { ports: config.ports, tls: { https: { options } } }, undefined).consul
+  return ownApi(url, { ports: config.ports, tls: { https: { options } } }, token).consul
 }

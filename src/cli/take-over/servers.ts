@@ -5,12 +5,14 @@
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { withGrpcMethods } from '../../agent/network/rpc/grpc-calls.ts'
 import { makePool, type Pool } from '../../agent/network/rpc/pool.ts'
+import { requestSnapshot } from '../../agent/network/rpc/snapshot-stream.ts'
 import { peersHost } from '../../agent/network/tls/dial.ts'
 import { openTls } from '../../agent/network/tls/tls.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { isCurrent, type OtherServer, turnObstacle } from '../../core/servers/restart-turn.ts'
 import type { Host } from '../../host/host.ts'
+import { noArchive } from '../../model/cluster/snapshot.ts'
 import type { ServerStats } from '../../model/cluster/status.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 
@@ -23,18 +25,20 @@ const NOT_VOTING = 'it is not a voter yet'
 export class Servers {
   /** The RPC address of this machine's server. */
   readonly self: string
+  readonly #dialer: Host
   readonly #pool: Pool
   readonly #credentials: { Datacenter: string; Token: string }
 
   static async open(host: Host, config: RuntimeConfig, token: string | undefined): Promise<Servers> {
     const { datacenter, bindAddr } = config
     const dialer = peersHost({ host, tls: await openTls(config), datacenter, bindAddr })
-    return new Servers(withGrpcMethods(makePool(dialer), dialer), config, token)
+    return new Servers(dialer, config, token)
   }
 
-  private constructor(pool: Pool, { advertiseAddr, ports, datacenter }: RuntimeConfig, token: string | undefined) {
+  private constructor(dialer: Host, { advertiseAddr, ports, datacenter }: RuntimeConfig, token: string | undefined) {
     this.self = joinHostPort(advertiseAddr, ports.server)
-    this.#pool = pool
+    this.#dialer = dialer
+    this.#pool = withGrpcMethods(makePool(dialer), dialer)
     this.#credentials = { Datacenter: datacenter, Token: token ?? '' }
   }
 
@@ -53,6 +57,12 @@ export class Servers {
 
   stats(address = this.self): Promise<ServerStats> {
     return this.#call(address, 'Status.RaftStats', {})
+  }
+
+  /** That server's own state, which needs no leader. With ACLs, it takes a management token. */
+  async snapshot(address: string): Promise<AsyncIterable<Uint8Array>> {
+    const request = { ...this.#credentials, AllowStale: true, Op: 'save' } as const
+    return (await requestSnapshot(this.#dialer, address, request, noArchive())).archive
   }
 
   async leads(): Promise<boolean> {

@@ -12,7 +12,7 @@ import { describeUnknownFields } from '../../model/config-entries/unknown-fields
 import { SnapshotError, StateReader } from './snapshot.ts'
 import type { UnknownPart } from './unknown-parts.ts'
 
-const discardingTxn: WriteTxn = {
+export const discardingTxn: WriteTxn = {
   get: () => undefined,
   prefix: () => [],
   highestUnder: () => undefined,

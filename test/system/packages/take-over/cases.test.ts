@@ -122,6 +122,9 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     const members = await sh('CONSUL_HTTP_TOKEN=root /usr/local/bin/consul members -detailed -http-addr=127.0.1.1:8500')
     assert.equal(members.match(/alive.*proconsul/g)?.length, 3, members)
 
+    const dryRun = '/usr/local/bin/consul migrate go-back -unit=consul@1 -data=empty -dry-run'
+    assert.match(await succeeds(dryRun), /Could not be checked:\n.*management token/)
+    assert.doesNotMatch(await succeeds(`${dryRun} -token=root`), /checked|lose/)
     assert.match(
       (await run('/usr/local/bin/consul migrate go-back -unit=consul@1 -data=empty')).output,
       /operator:write.*status 1/s,
