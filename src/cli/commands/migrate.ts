@@ -28,16 +28,15 @@ export const commands = {
 
     $ consul migrate check -http-addr=10.0.0.1:8500 /etc/consul.d
 
-Each directory contains the configuration of one agent. The token must be able to read everything: use a management token, or one with operator:read, acl:read, and read access to all agents, nodes and services.
-
-With -back, it checks the way back from a Proconsul agent to Consul 1.16 instead. It names the settings in the files that Consul rejects, and what Consul would lose of the agent's services and, on a server, of the cluster's data. For that it reads a snapshot, which needs a management token.
-
-    $ consul migrate check -back /etc/consul.d
+Each directory contains the configuration of one agent. Use a management token, or one with operator:read, acl:read, and read access to all agents, nodes and services.
 
 The exit code is 0 if no feature in use would be lost, and 2 if one would be or if something could not be checked. The command changes nothing.`,
     flags: [
       ...ALL_HTTP_FLAGS,
-      boolFlag('back', 'Check the way back from this Proconsul agent to Consul 1.16.'),
+      boolFlag(
+        'back',
+        'Report instead what Consul 1.16 would reject or lose in place of this Proconsul agent. Needs a management token.',
+      ),
       stringFlag('format', 'Output format: "pretty" or "json".', '"pretty"'),
       stringFlag('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
     ],

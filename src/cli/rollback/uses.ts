@@ -80,7 +80,7 @@ export class Uses {
       if (path !== 'Kind' || !isForServer)
         this.addFeature(`entries-${since.join('.')}` as Feature, path === 'Kind' ? name : `${path} of ${name}`)
       else if (isBefore(this.#consul, since)) {
-        const says = 'delete them, and then save and restore a snapshot, which removes them from the Raft log'
+        const says = 'delete them, then save and restore a snapshot'
         this.add({ standing: 'fails', subject: `${entry.Kind} entries`, says }, entry.Name)
       }
     }

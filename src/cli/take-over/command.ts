@@ -62,16 +62,14 @@ It needs no token, except to transfer the leadership of a server (operator:write
   }),
   'migrate go-back': command({
     usage: 'consul migrate go-back [options]',
-    about: `Returns a systemd service to the Consul that "consul migrate take-over" has replaced. Run it as root. The agent keeps its services, checks, tokens and gossip keys, and Proconsul's data directory is kept.
-
-Before it stops anything, it names the settings and features in use that Consul rejects or would lose, as "consul migrate check -back" does, and refuses if Consul would not run. With ACLs, it needs a management token to check the cluster's data, and goes on without one.
+    about: `Returns a systemd service to the Consul that "consul migrate take-over" has replaced. Run it as root. It first names what Consul would reject or lose. The agent keeps its services, checks, tokens and gossip keys, and Proconsul's data directory is kept.
 
 A server needs -data. With "empty" it is removed from the Raft peers (operator:write) and gets the state from the other servers. With "old" it starts on Consul's last data, which loses all later writes: stop all servers, run this on each, and then start them.`,
     flags: [
       ...FLAGS,
       stringFlag('data', 'The data with which a server starts: "empty" or "old".'),
-      boolFlag('dry-run', 'Print what Consul would reject or lose, but change nothing.'),
-      boolFlag('force', 'Go on whatever the state of the other servers is, and even if Consul would crash.'),
+      boolFlag('dry-run', 'Only check, and change nothing.'),
+      boolFlag('force', 'Go on whatever the state of the other servers is, even if Consul would fail.'),
     ],
     async run(io, flags, rest) {
       const { data } = flags
