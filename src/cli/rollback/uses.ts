@@ -15,7 +15,7 @@ const IN_SETTINGS: Fate = { notStored: 'it is set in the block proconsul' }
 
 export const FATES: Readonly<Record<Feature, Fate>> = {
   'templated-policies': { stored: 'they grant nothing in Consul, so link ordinary policies' },
-  'policy-bindings': { stored: 'Consul cannot apply them at a login, so bind roles' },
+  'policy-bindings': { stored: 'a login that matches one fails in Consul, so bind roles' },
   'service-ports': { stored: 'Consul keeps only the default port' },
   'entries-1.17': ENTRY_SETTINGS,
   'entries-1.18': ENTRY_SETTINGS,
@@ -35,7 +35,7 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'feature-gates': { stored: 'Consul ignores them' },
   'token-names': { stored: 'Consul drops the names, and the tokens keep working' },
   'session-checks': { stored: 'they keep their status, whatever happens to the session' },
-  'virtual-ip-ranges': { stored: 'Consul gives the services addresses in 240.0.0.0/4' },
+  'virtual-ip-ranges': { stored: 'Consul uses 240.0.0.0/4: in DNS at once, and for a proxy when it registers again' },
   'lease-extension': NEGOTIATED,
   'exactly-once': NEGOTIATED,
   drains: { stored: 'Consul puts some of them back into service and leaves others out, so stop the drains' },

@@ -1,9 +1,11 @@
-/** Which settings `go-back` names and refuses, given the verdict and the version of the saved Consul. */
+/** What `go-back` names and refuses, given the saved Consul's verdict and version, and that its check never hangs. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Version } from '../../model/fields.ts'
 import type { SettingFinding } from '../rollback/settings.ts'
-import { judgeSettings } from './rollback-check.ts'
+import type { TakeOverRecord } from './facts.ts'
+import { checkBeforeRollback, judgeSettings } from './rollback-check.ts'
+import type { Session } from './session.ts'
 
 const VALID = 'Configuration is valid!'
 const failed = (reason: string) => `consul validate failed: Config validation failed: ${reason}`
@@ -28,4 +30,27 @@ test('our own keys are refused in a flag too, whatever the version', () => {
 test("an error of Consul's validate counts only if no flag can correct it", () => {
   assert.deepEqual(judged([], failed('data_dir cannot be empty')), [0, false])
   assert.deepEqual(judged([], failed('config_entries.bootstrap[0]: invalid config entry kind: x')), [1, true])
+})
+
+test('the check gives up at its deadline or after an interrupt, says so, and refuses nothing', async (t) => {
+  // Stands for the connection that hangs, since the deadline alone does not keep a process running.
+  const connection = setInterval(() => {}, 60_000)
+  t.after(() => clearInterval(connection))
+  const user = { uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 }
+  const plan = { executable: '/nonexistent/consul', newDir: '/nonexistent/data', owner: user, isServer: true }
+  const check = {
+    record: { plan, otherServers: [] } as unknown as TakeOverRecord,
+    launch: { args: [], env: {}, workingDirectory: '/' },
+    user,
+    health: () => new Promise<never>(() => {}),
+    validated: undefined,
+  }
+  for (const [signal, reason] of [
+    [new AbortController().signal, /^no result within 0.05s/],
+    [AbortSignal.abort(), /aborted/],
+  ] as const) {
+    const { findings, isFatal } = await checkBeforeRollback({ signal } as Session, check, 50)
+    assert.match(findings.find(({ subject }) => subject === "the cluster's data")!.says, reason)
+    assert.equal(isFatal, false)
+  }
 })

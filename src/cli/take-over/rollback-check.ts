@@ -23,6 +23,8 @@ import { runProgram } from './systemd.ts'
 /** For all parts together. */
 const TIMEOUT_MS: Millis = 10_000
 
+const OLDER_LIMITS = 'it can crash on such data. See: consul help reference/compatibility from-consul-18'
+
 export interface RollbackCheck {
   record: TakeOverRecord
   launch: Invocation
@@ -42,23 +44,31 @@ export interface RollbackVerdict {
 /** The errors of `consul validate` that no flag of the unit can correct. */
 const REJECTION = /Config validation failed: ((?:failed to parse |config_entries\.bootstrap\[).*)/s
 
-export async function checkBeforeRollback(session: Session, check: RollbackCheck): Promise<RollbackVerdict> {
+export async function checkBeforeRollback(
+  session: Session,
+  check: RollbackCheck,
+  timeoutMs = TIMEOUT_MS,
+): Promise<RollbackVerdict> {
   const { record, launch, user, health, validated } = check
   const { plan } = record
-  const timeout = AbortSignal.timeout(TIMEOUT_MS)
+  const timeout = AbortSignal.timeout(timeoutMs)
   const signal = AbortSignal.any([timeout, session.signal])
-  const aborted = new Promise<never>((_, fail) => signal.addEventListener('abort', () => fail(signal.reason)))
-  aborted.catch(() => undefined)
+  const aborted = new Promise<never>((_, fail) => {
+    signal.throwIfAborted()
+    signal.addEventListener('abort', () => fail(signal.reason))
+  })
   const failures: Finding[] = []
   const attempt = <T>(subject: string, result: Promise<T>) =>
     Promise.race([result, aborted]).catch((error: unknown) => {
-      const late = `no result within ${TIMEOUT_MS / 1000}s; "consul migrate check -back" waits longer`
+      const late = `no result within ${timeoutMs / 1000}s; "consul migrate check -back" waits longer`
       return void failures.push(unseen(subject, timeout.aborted ? late : reasonOf(error)))
     })
 
   const saved = savedExecutable(plan.executable)
   const version = await attempt(`the version of ${saved}`, versionOf(saved, plan.owner))
   const consul = version ?? TESTED_CONSUL
+  if (health !== undefined && isBefore(consul, TESTED_CONSUL))
+    failures.push(unseen(`what Consul ${consul.join('.')} lacks of 1.16`, OLDER_LIMITS))
   const uses = new Uses(consul)
   const stored = { dataDir: plan.newDir, consul, skipsPorts: health !== undefined }
   const [settings, local] = await Promise.all([
