@@ -4,6 +4,7 @@
  */
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { timeoutSignal } from '../../base/time/timers.ts'
 import type { User } from '../../host/process/accounts.ts'
 import type { Version } from '../../model/fields.ts'
 import { asUser } from '../as-user/run.ts'
@@ -51,7 +52,7 @@ export async function checkBeforeRollback(
 ): Promise<RollbackVerdict> {
   const { record, launch, user, health, validated } = check
   const { plan } = record
-  const timeout = AbortSignal.timeout(timeoutMs)
+  const timeout = timeoutSignal(timeoutMs)
   const signal = AbortSignal.any([timeout, session.signal])
   const aborted = new Promise<never>((_, fail) => {
     signal.throwIfAborted()
