@@ -71,9 +71,9 @@ const MAY_IMPORT: Record<string, string[]> = {
   client: ['api', 'host', 'base'],
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** Code shared by the commands. */
-  cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts', 'cli/rollback'],
+  cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts', 'cli/migrate/rollback'],
   /** Recognizes stored features with the servers' own code. */
-  'cli/rollback': ['cli', 'api', 'agent/config', 'core/*', 'wire/*', 'host', 'base', 'model'],
+  'cli/migrate/rollback': ['cli', 'api', 'agent/config', 'core/*', 'wire/*', 'host', 'base', 'model'],
   /** Runs the resolver itself if the agent cannot explain a name, and tries to join if the agent cannot. */
   'cli/doctor': [
     'cli',
@@ -105,7 +105,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'cli/take-over': [
     'cli',
     'cli/agent',
-    'cli/rollback',
+    'cli/migrate/rollback',
     'client',
     'api',
     'agent/*',
@@ -141,7 +141,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'cli/cluster',
     'cli/doctor',
     'cli/envoy',
-    'cli/rollback',
+    'cli/migrate/rollback',
     'api',
     'agent/*',
     'core/xds',

@@ -6,7 +6,7 @@ import { gatherSettings } from '../../agent/config/input/sources.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { attempt } from '../../base/attempt.ts'
 import type { Host } from '../../host/host.ts'
-import { type CheckedSettings, checkSettings } from '../rollback/settings.ts'
+import { type CheckedSettings, checkSettings } from '../migrate/rollback/settings.ts'
 
 export interface Invocation {
   args: string[]

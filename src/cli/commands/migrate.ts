@@ -46,7 +46,7 @@ The exit code is 0 if no feature in use would be lost, and 2 if one would be or 
       const configFormat = flags['config-format'] ?? ''
       if (!['', 'json', 'hcl'].includes(configFormat)) return fail(io, "-config-format must be either 'hcl' or 'json'")
       if (flags.back) {
-        const { checkRollback } = await import('../rollback/check.ts')
+        const { checkRollback } = await import('../migrate/rollback/check.ts')
         const options = { paths, configFormat, isJson: format === 'json' }
         const check = (consul: Consul) => checkRollback(io, consul, options)
         return withAgent(io, flags, 'Error querying the agent', check, undefined, { ignoresFiltering: true })

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Version } from '../../model/fields.ts'
-import type { SettingFinding } from '../rollback/settings.ts'
+import type { SettingFinding } from '../migrate/rollback/settings.ts'
 import type { TakeOverRecord } from './facts.ts'
 import { checkBeforeRollback, judgeSettings } from './rollback-check.ts'
 import type { Session } from './session.ts'

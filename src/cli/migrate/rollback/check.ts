@@ -1,8 +1,8 @@
 /** `consul migrate check -back`: reports what would keep Consul 1.16 from replacing an agent, and what it would lose. */
-import type { Consul } from '../../api/index.ts'
-import type { Millis } from '../../base/text/units.ts'
-import type { Io } from '../command.ts'
-import { printJson } from '../terminal.ts'
+import type { Consul } from '../../../api/index.ts'
+import type { Millis } from '../../../base/text/units.ts'
+import type { Io } from '../../command.ts'
+import { printJson } from '../../terminal.ts'
 import { checkAgent, STORED_DATA } from './agent.ts'
 import { type Finding, formatFindings, unseen } from './finding.ts'
 import { checkSettings } from './settings.ts'

@@ -1,11 +1,11 @@
 /** Finds what Consul would lose of the registrations and tokens in an agent's data directory. It runs as that user. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { attempt } from '../../base/attempt.ts'
-import { messageOf } from '../../base/message-of.ts'
-import { readService } from '../../core/local/persisted.ts'
-import { readLayout } from '../../host/disk/layout.ts'
-import type { Version } from '../../model/fields.ts'
+import { attempt } from '../../../base/attempt.ts'
+import { messageOf } from '../../../base/message-of.ts'
+import { readService } from '../../../core/local/persisted.ts'
+import { readLayout } from '../../../host/disk/layout.ts'
+import type { Version } from '../../../model/fields.ts'
 import { type Finding, isBefore, unseen } from './finding.ts'
 import { Uses } from './uses.ts'
 

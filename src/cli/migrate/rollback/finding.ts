@@ -1,6 +1,6 @@
 /** Findings of the check before a rollback to Consul, and their text. */
-import { escapeControls } from '../../base/text/controls.ts'
-import type { Version } from '../../model/fields.ts'
+import { escapeControls } from '../../../base/text/controls.ts'
+import type { Version } from '../../../model/fields.ts'
 
 /** The Consul that the check assumes, unless it has the executable. */
 export const TESTED_CONSUL: Version = [1, 16]

@@ -1,8 +1,8 @@
 /** What Consul does with each feature that it lacks (model/features.ts), and the record of those that are in use. */
-import { type ConfigEntry, isConfigKind } from '../../model/config-entries/config-entry.ts'
-import { laterParts } from '../../model/config-entries/later-uses.ts'
-import { FEATURES, type Feature, type FeatureInfo } from '../../model/features.ts'
-import type { Version } from '../../model/fields.ts'
+import { type ConfigEntry, isConfigKind } from '../../../model/config-entries/config-entry.ts'
+import { laterParts } from '../../../model/config-entries/later-uses.ts'
+import { FEATURES, type Feature, type FeatureInfo } from '../../../model/features.ts'
+import type { Version } from '../../../model/fields.ts'
 import { type Finding, isBefore, Names } from './finding.ts'
 
 /** `stored`: what Consul does with it. `notStored`: why no stored data needs a finding. */

@@ -1,19 +1,19 @@
 /** Finds the settings in an agent's flags and files that Consul rejects. */
-import { bootstrapEntries } from '../../agent/config/blocks/bootstrap-entries.ts'
-import { decodeSettings } from '../../agent/config/input/decode.ts'
+import { bootstrapEntries } from '../../../agent/config/blocks/bootstrap-entries.ts'
+import { decodeSettings } from '../../../agent/config/input/decode.ts'
 import {
   type ConfigFormat,
   nodeConfigDisk,
   parseSource,
   readSources,
   type SourceText,
-} from '../../agent/config/input/files.ts'
-import { AGENT_FLAGS } from '../../agent/config/input/flags.ts'
-import type { Settings } from '../../agent/config/input/settings.ts'
-import { isMap } from '../../base/data/is-map.ts'
-import { parseGoFlags } from '../../base/go/flags.ts'
-import { messageOf } from '../../base/message-of.ts'
-import { laterParts } from '../../model/config-entries/later-uses.ts'
+} from '../../../agent/config/input/files.ts'
+import { AGENT_FLAGS } from '../../../agent/config/input/flags.ts'
+import type { Settings } from '../../../agent/config/input/settings.ts'
+import { isMap } from '../../../base/data/is-map.ts'
+import { parseGoFlags } from '../../../base/go/flags.ts'
+import { messageOf } from '../../../base/message-of.ts'
+import { laterParts } from '../../../model/config-entries/later-uses.ts'
 import { type Finding, unseen } from './finding.ts'
 import { entryName } from './uses.ts'
 
