@@ -28,11 +28,15 @@ export const commands = {
 
     $ consul migrate check -http-addr=10.0.0.1:8500 /etc/consul.d
 
-Each directory contains the configuration of one agent. The token must be able to read everything: use a management token, or one with operator:read, acl:read, and read access to all agents, nodes and services.
+Each directory contains the configuration of one agent. Use a management token, or one with operator:read, acl:read, and read access to all agents, nodes and services.
 
 The exit code is 0 if no feature in use would be lost, and 2 if one would be or if something could not be checked. The command changes nothing.`,
     flags: [
       ...ALL_HTTP_FLAGS,
+      boolFlag(
+        'back',
+        'Report instead what Consul 1.16 would reject or lose in place of this Proconsul agent. Needs a management token.',
+      ),
       stringFlag('format', 'Output format: "pretty" or "json".', '"pretty"'),
       stringFlag('config-format', "Parse all files in this format, 'json' or 'hcl', regardless of their extension."),
     ],
@@ -41,6 +45,12 @@ The exit code is 0 if no feature in use would be lost, and 2 if one would be or 
       if (!['pretty', 'json'].includes(format)) return fail(io, `Invalid format "${format}": must be pretty or json`)
       const configFormat = flags['config-format'] ?? ''
       if (!['', 'json', 'hcl'].includes(configFormat)) return fail(io, "-config-format must be either 'hcl' or 'json'")
+      if (flags.back) {
+        const { checkRollback } = await import('../migrate/rollback/check.ts')
+        const options = { paths, configFormat, isJson: format === 'json' }
+        const check = (consul: Consul) => checkRollback(io, consul, options)
+        return withAgent(io, flags, 'Error querying the agent', check, undefined, { ignoresFiltering: true })
+      }
       const { BULK_RATE, Throttle, throttled } = await import('../throttle.ts')
       const throttle = new Throttle(BULK_RATE)
       const check = async (consul: Consul) => {

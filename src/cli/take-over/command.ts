@@ -62,20 +62,21 @@ It needs no token, except to transfer the leadership of a server (operator:write
   }),
   'migrate go-back': command({
     usage: 'consul migrate go-back [options]',
-    about: `Returns a systemd service to the Consul that "consul migrate take-over" has replaced. Run it as root. The agent keeps its services, checks, tokens and gossip keys, and Proconsul's data directory is kept.
+    about: `Returns a systemd service to the Consul that "consul migrate take-over" has replaced. Run it as root. It first names what Consul would reject or lose. The agent keeps its services, checks, tokens and gossip keys, and Proconsul's data directory is kept.
 
-A server needs -data. With "empty" it is removed from the Raft peers (operator:write) and gets the state from the other servers, so nothing is lost. With "old" it starts on Consul's last data, which loses all later writes: stop all servers, run this on each, and then start them.`,
+A server needs -data. With "empty" it is removed from the Raft peers (operator:write) and gets the state from the other servers. With "old" it starts on Consul's last data, which loses all later writes: stop all servers, run this on each, and then start them.`,
     flags: [
       ...FLAGS,
       stringFlag('data', 'The data with which a server starts: "empty" or "old".'),
-      boolFlag('force', 'Go on whatever the state of the other servers is.'),
+      boolFlag('dry-run', 'Only check, and change nothing.'),
+      boolFlag('force', 'Go on whatever the state of the other servers is, even if Consul would fail.'),
     ],
     async run(io, flags, rest) {
       const { data } = flags
       if (rest.length > 0) return fail(io, `Too many arguments (expected 0, got ${rest.length})`)
       if (data !== undefined && data !== 'empty' && data !== 'old') return fail(io, '-data must be "empty" or "old"')
       return asRoot(io, flags, async (session) =>
-        (await import('./go-back.ts')).goBack(session, await unitOf(session, flags), data),
+        (await import('./go-back.ts')).goBack(session, await unitOf(session, flags), data, flags['dry-run'] === true),
       )
     },
   }),
