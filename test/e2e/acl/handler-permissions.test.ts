@@ -156,3 +156,17 @@ test('a snapshot is not restored if its token loses the permission during the up
   const [response] = await once(upload.end(archive.subarray(10)), 'response')
   assert.match(await text(response), /lacks permission 'acl:write'/)
 })
+
+test('the history shows a token only the events that it may read, and says that it is incomplete', async () => {
+  await manage('PUT', 'catalog/register', { Node: 'n1', Address: '10.0.0.1', Service: { Service: 'web' } })
+  async function historyFor(nodes: string, services: string) {
+    const { secret } = await makeToken(rule('node', nodes, 'read') + rule('service', services, 'read'))
+    const response = await fetch(`${agent.http}/v1/history?service=web`, { headers: { 'X-Consul-Token': secret } })
+    const { Events, Complete } = (await response.json()) as { Events: unknown[]; Complete: boolean }
+    return { isShown: Events.length > 0, Complete }
+  }
+  await cluster.until('the event to be recorded', async () => (await historyFor('*', '*')).isShown)
+  assert.deepEqual(await historyFor('*', '*'), { isShown: true, Complete: true })
+  assert.deepEqual(await historyFor('other', '*'), { isShown: false, Complete: false })
+  assert.deepEqual(await historyFor('*', 'other'), { isShown: false, Complete: false })
+})

@@ -6,6 +6,7 @@ import { silentLog } from '../../../base/logging/log.ts'
 import { allowAll } from '../../../core/acl/authorizer.ts'
 import { staticToken } from '../../acl/resolved-token.ts'
 import { type ConfigurationDeps, configurationComparer } from './configuration.ts'
+import { recentDenials } from './denials.ts'
 import { type DiagnosticsDeps, sharedIdsOf } from './diagnostics.ts'
 import type { LinksDeps } from './links.ts'
 import { departedTester } from './members.ts'
@@ -60,4 +61,17 @@ test('an error that may quote a file is shown only to a token that may reload', 
   const compare = configurationComparer(deps as unknown as ConfigurationDeps)
   assert.equal((await compare(tokenWith(rule('agent', 'n1', 'write'))))?.Error, 'line 3: password')
   assert.equal((await compare(tokenWith(rule('agent', 'n1', 'read'))))?.Error, 'only agent:write may see the reason')
+})
+
+test('the denial of a heartbeat names its check only to a reader of that check', async () => {
+  const row = { accessor: 'other', description: '', address: '', needs: [], checkId: 'alive', firstAt: 0, lastAt: 0 }
+  const denialsDeps = {
+    config: { nodeName: 'n1' },
+    host: { ...host, date: () => 0 },
+    denials: { record: { list: () => [row] } },
+    local: { checks: () => [{ check: { CheckID: 'alive', ServiceName: 'web' } }] },
+  }
+  const shown = async (name: string) =>
+    (await recentDenials({ denialsDeps } as never, tokenWith(rule('service', name, 'read'))))[0]!.CheckID
+  assert.deepEqual([await shown('web'), await shown('db')], ['alive', ''])
 })

@@ -9,7 +9,8 @@ const subject = (peer: string) => ({ peer }) as Parameters<typeof visibilityOf>[
 
 test('only a token that reads all nodes and all services sees everything, here or imported', () => {
   const reader = tokenWith(NODES + SERVICES)
-  for (const rules of [NODES + SERVICES, NODES, SERVICES]) {
+  const exceptions = [rule('node', 'n1', 'deny'), rule('service', 'web', 'deny')].map((each) => NODES + SERVICES + each)
+  for (const rules of [NODES + SERVICES, NODES, SERVICES, ...exceptions]) {
     const token = tokenWith(rules)
     const found = ['', 'east'].flatMap((peer) => [
       visibilityOf(token, subject(peer)).allows?.('n1', 'web') ?? true,

@@ -7,7 +7,7 @@ import { ANONYMOUS_TOKEN_ID } from '../../../model/acl/acl.ts'
 import { parseAclError } from '../../../model/acl/denial-text.ts'
 import { type Access, RESOURCES, type Resource } from '../authorizer.ts'
 import { denied } from '../denied.ts'
-import { isUnnamed, needsOfError } from './needs.ts'
+import { isUnnamed, needsOfEmptyResult, needsOfError } from './needs.ts'
 import { DenialRecord, type DenialRow, RETENTION_MS, SHARED_ROWS_MAX, TOKEN_ROWS_MAX, TOKENS_MAX } from './record.ts'
 import { ruleOf } from './rule.ts'
 
@@ -125,4 +125,11 @@ test('the record counts repeats, keeps the latest tokens, and forgets after an h
 
 test('the rule for the intentions of all services grants no access to the services', () => {
   assert.doesNotMatch(ruleOf(needAfter('', 'intention', 'write', '*')), /policy += "write"/)
+})
+
+test('a filtered result is blamed on the names that the token reads only in part', () => {
+  const token = tokenWith('service_prefix "" { policy = "read" } node_prefix "a" { policy = "read" }')
+  const reads = (['service', 'node'] as const).map((resource) => ({ resource, name: '', isPrefix: true }))
+  const blamed = (isFiltered: boolean) => needsOfEmptyResult(token, reads, isFiltered).map(({ resource }) => resource)
+  assert.deepEqual([blamed(true), blamed(false)], [['node'], []])
 })
