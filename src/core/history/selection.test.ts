@@ -91,3 +91,10 @@ test("a filter sees a node's failure under the ID of each instance that the toke
     ['health web', 'node-deregistered '],
   )
 })
+
+test("a token's description is shown only to a reader of ACLs", () => {
+  const event = { ...recorded()[0]!, TokenDescription: 'the shop' }
+  const shown = (acl: boolean) =>
+    eventSelector(ANY, { all: false, allowed: (resource) => acl || resource !== 'acl' })(event)?.TokenDescription
+  assert.deepEqual([shown(true), shown(false)], ['the shop', ''])
+})

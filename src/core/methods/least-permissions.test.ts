@@ -9,10 +9,13 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { CHAIN_NAME_LENGTH_MAX } from '../../base/limits/table.ts'
+import { tokenWith } from '../../../test/support/authorizers.ts'
+import { anEntry } from '../../../test/support/cluster.ts'
+import { CHAIN_NAME_LENGTH_MAX, REPEATED_BYTES_MAX } from '../../base/limits/table.ts'
 import type { AclAuthMethod } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { Args, Method } from '../../model/rpc.ts'
+import { NO_TXN_OP } from '../../model/txn.ts'
 import { type Authorizer, denyAll } from '../acl/authorizer.ts'
 import { methods } from './index.ts'
 import { kvChangesMethods } from './kv/changes.ts'
@@ -20,7 +23,7 @@ import { treeHistoryMethods } from './kv/history.ts'
 import { keyListPolicyMethods } from './kv/kv.ts'
 import { kvPageMethods } from './kv/page.ts'
 import type { MethodTable, Write } from './table.ts'
-import { entry, permissionFixture } from './testing/permission-fixture.ts'
+import { check, entry, permissionFixture } from './testing/permission-fixture.ts'
 import { permissionRequests, type Request } from './testing/permission-requests.ts'
 
 const RECORDED = new URL('testdata/least-permissions.txt', import.meta.url)
@@ -115,8 +118,28 @@ test('a caller without the permission cannot have the server validate a write, w
   }
 })
 
-test('the refusal of a long name does not tell a caller without permission whether that service exists', () => {
-  const Name = 'n'.repeat(CHAIN_NAME_LENGTH_MAX + 1)
-  const get = () => permissionFixture().cluster.call('DiscoveryChain.Get', { Name }, denyAll)
-  assert.throws(get, { code: 'permission-denied' })
+test('a denial comes before an error that would tell what exists', () => {
+  const { cluster, ids } = permissionFixture()
+  const requests = {
+    'DiscoveryChain.Get': { Name: 'n'.repeat(CHAIN_NAME_LENGTH_MAX + 1) },
+    'ACL.CheckAndSet': { Method: 'ACL.PolicySet', Index: 1, Policy: { ID: ids.policy } },
+  }
+  for (const [method, args] of Object.entries(requests))
+    assert.throws(() => cluster.call(method as Method, args as never, denyAll), { code: 'permission-denied' }, method)
+})
+
+test("the denial of a check for a stored service names that service, as Consul's does", () => {
+  const request = { Node: 'alpha', Address: '', SkipNodeUpdate: true, Check: check('new', { ServiceID: 'web' }) }
+  const register = () => permissionFixture().cluster.call('Catalog.Register', request, tokenWith(''))
+  assert.throws(register, /lacks permission 'service:write' on "web"/)
+})
+
+test('rows that the token may not read do not count against the limit on the results of a transaction', () => {
+  const { cluster } = permissionFixture()
+  const large = check('large', { Node: 'alpha', Notes: 'x'.repeat(REPEATED_BYTES_MAX / 8) })
+  cluster.apply({ type: 'Register', body: { Node: 'alpha', Address: '', SkipNodeUpdate: true, Checks: [large] } })
+  const get = { ...NO_TXN_OP, Check: { Verb: 'get' as const, Check: check('large', { Node: 'alpha' }) } }
+  const Ops = [{ ...NO_TXN_OP, KV: { Verb: 'delete' as const, DirEnt: anEntry({ Key: 'a' }) } }, ...Array(20).fill(get)]
+  assert.throws(() => cluster.call('Txn.Apply', { Ops }), /too large/)
+  assert.equal(cluster.call('Txn.Apply', { Ops }, tokenWithout(['node:read:alpha'])).Errors, null)
 })

@@ -1,6 +1,6 @@
 /** The state for least-permissions.test.ts. Each row has a name of its own, so that no check stands in for another. */
 import { aCheck, anEntry, aService, aSession, makeCluster } from '../../../../test/support/cluster.ts'
-import type { AclToken } from '../../../model/acl/acl.ts'
+import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import type { NodeService } from '../../../model/catalog/catalog.ts'
 import { NO_DRAIN_ORDER } from '../../../model/catalog/drain.ts'
 import { type HealthCheck, NO_DEFINITION } from '../../../model/catalog/health.ts'
@@ -106,6 +106,8 @@ export function permissionFixture(methods?: Partial<MethodTable>) {
   const Session = call('Session.Apply', { Op: 'create', Session: aSession({ Node: 'alpha', NodeChecks: [] }) })
   const ids = {
     token: token.AccessorID,
+    policy: call('ACL.PolicySet', { Policy: { ID: '', Name: 'readers', Description: '', Rules: '' } as AclPolicy }).ID,
+    role: call('ACL.RoleSet', { Role: { ID: '', Name: 'admins', Description: '' } as AclRole }).ID,
     session: Session,
     intention: call('Intention.Apply', { Op: 'create', Intention: intention('client', 'db') }),
     query: call('PreparedQuery.Apply', { Op: 'create', Query: query('lookup', { Token: NODE_ID }) }),

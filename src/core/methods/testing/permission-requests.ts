@@ -68,6 +68,7 @@ function catalogWrites(ids: Ids): Requests {
 
 function catalogReads(): Requests {
   const gateway = { Match: { Type: 'destination', Entries: [{ Namespace: 'default', Name: 'GATE' }] } }
+  const ingress = { ServiceName: 'INGRESS', ServiceKind: 'ingress-gateway' }
   const ofWeb = { ServiceName: 'web' }
   const drains = { Node: '', ServiceName: '' }
   return {
@@ -114,7 +115,10 @@ function catalogReads(): Requests {
     'Internal.CatalogOverview': { all: {} },
     'Internal.GatewayIntentions': { all: { ...gateway, lacking: ['intention:read:client'] } },
     'Internal.GatewayServiceDump': { all: { ServiceName: 'GATE' } },
-    'Internal.ServiceTopology': { all: { ServiceName: 'INGRESS', ServiceKind: 'ingress-gateway' } },
+    'Internal.ServiceTopology': {
+      all: ingress,
+      'without the proxy': { ...ingress, lacking: ['service:read:web-proxy'] },
+    },
     'Internal.ServiceGateways': { all: { ServiceName: 'external', ServiceKind: 'terminating-gateway' } },
     'FederationState.ListMeshGateways': { all: {} },
   }
@@ -255,6 +259,8 @@ function queriesAndTokens(ids: Ids): Requests {
     'PreparedQuery.Execute': { all: { QueryIDOrName: ids.openQuery } },
     'ACL.TokenRead': { all: { TokenID: ids.token, TokenIDType: 'accessor' } },
     'ACL.TokenBatchRead': { all: { AccessorIDs: [ids.token] } },
+    'ACL.PolicyBatchRead': { all: { PolicyIDs: [ids.policy] } },
+    'ACL.RoleBatchRead': { all: { RoleIDs: [ids.role] } },
     'ACL.TokenList': { all: { IncludeGlobal: true, IncludeLocal: true } },
   }
 }
