@@ -1,0 +1,88 @@
+/** Runs a test file against mutants in a temporary copy of the checkout, which agents in child processes also load. */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { hasExited } from '../../src/host/process/platform/kill.ts'
+import { childTree } from '../../src/host/process/platform/process-tree.ts'
+import { tierOf } from '../test/tiers.ts'
+import { instrument, type Mutant } from './mutants.ts'
+
+export interface Outcome {
+  verdict: 'passed' | 'failed' | 'timed out'
+  reached: Mutant[]
+  elapsedMs: number
+}
+
+/** Large folders that tests only read. The bundle in `.cache/command` is left out, so that agents run the source. */
+const LINKED = ['node_modules', 'dist/ui', '.cache/programs']
+/** The reporter `spec` marks a failed test with this. */
+const FAILURE_MARK = '✖'
+
+export class Sandbox {
+  readonly #folder = mkdtempSync(join(tmpdir(), 'mutate-'))
+  readonly #copy = join(this.#folder, 'checkout')
+  readonly #reachedPath = join(this.#folder, 'reached')
+  readonly #nodeArgs: string[]
+  #kill = () => {}
+
+  /** @param nodeArgs what precedes the test file on the command line of Node.js */
+  constructor(root: string, files: string[], nodeArgs: string[]) {
+    this.#nodeArgs = nodeArgs
+    for (const file of files) cpSync(join(root, file), join(this.#copy, file), { verbatimSymlinks: true })
+    for (const path of LINKED.filter((each) => existsSync(join(root, each)) && !files.includes(each))) {
+      mkdirSync(join(this.#copy, path, '..'), { recursive: true })
+      symlinkSync(join(root, path), join(this.#copy, path))
+    }
+  }
+
+  /** With the side `before`, this is the control: it has the probes, and the original behaviour. */
+  async run(test: string, mutants: Mutant[], side: 'before' | 'after', timeoutMs: number): Promise<Outcome> {
+    const modules = [...Map.groupBy(mutants, ({ file }) => join(this.#copy, file))].map(([path, own]) => {
+      const original = readFileSync(path, 'utf8')
+      writeFileSync(path, instrument(original, own, side, this.#reachedPath))
+      return { path, original }
+    })
+    writeFileSync(this.#reachedPath, '')
+    const startMs = performance.now()
+    const verdict = await this.#execute(test, timeoutMs)
+    for (const { path, original } of modules) writeFileSync(path, original)
+    const ids = readFileSync(this.#reachedPath, 'utf8').split('\n')
+    return { verdict, reached: mutants.filter(({ id }) => ids.includes(id)), elapsedMs: performance.now() - startMs }
+  }
+
+  close(): void {
+    this.#kill()
+    rmSync(this.#folder, { recursive: true, force: true, maxRetries: 3 })
+  }
+
+  async #execute(test: string, timeoutMs: number): Promise<Outcome['verdict']> {
+    const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
+    // A killed test cannot remove its temporary files, so they go into the sandbox.
+    const env = { ...inherited, TMPDIR: this.#folder, PROCONSUL_TEST_CACHE: join(this.#folder, 'compile-cache') }
+    const child = spawn(process.execPath, [...this.#nodeArgs, test], {
+      cwd: this.#copy,
+      env: { ...env, NODE_COMPILE_CACHE: env.PROCONSUL_TEST_CACHE },
+      stdio: ['ignore', 'pipe', 'ignore'],
+      detached: true,
+    })
+    this.#kill = () => {
+      if (!hasExited(child)) childTree(child).signal('SIGKILL')
+    }
+    let isLate = false
+    const timer = setTimeout(() => {
+      isLate = true
+      this.#kill()
+    }, timeoutMs)
+    child.stdout.setEncoding('utf8').on('data', (text: string) => {
+      // System tests must finish, to remove their mounts and namespaces.
+      if (text.includes(FAILURE_MARK) && tierOf(test) !== 'system') this.#kill()
+    })
+    const [code] = await once(child, 'exit')
+    clearTimeout(timer)
+    child.stdout.destroy()
+    if (code === 0) return 'passed'
+    return isLate ? 'timed out' : 'failed'
+  }
+}
