@@ -1,9 +1,11 @@
+/** Tests the roster's indexes, the order of intents, and its challenges to members that seem to be leaving. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { seededRandom } from '../../base/random.ts'
 import { Roster, type RosterOptions } from './roster.ts'
+import { GossipTimers } from './timers.ts'
 
-function makeRoster(): Roster {
+function makeRoster(overrides: object = {}): Roster {
   return new Roster({
     self: 'self',
     timers: { now: 0, after: (_: number, run: () => void) => run },
@@ -14,6 +16,7 @@ function makeRoster(): Roster {
     challenge() {},
     notify() {},
     warn() {},
+    ...overrides,
   } as unknown as RosterOptions)
 }
 
@@ -62,4 +65,35 @@ test('a forced leave frees the name of a failed member, also if the refutation o
   assert.deepEqual(after(['leaveIntent', 7], ['joinIntent', 8]), expected)
   assert.deepEqual(after(['joinIntent', 8], ['leaveIntent', 7]), expected)
   assert.equal(after(['joinIntent', 8], ['leaveIntent', 4]).status, 'failed', 'a leave from before its last join')
+})
+
+test('a member is challenged in every broadcast timeout for as long as it is leaving, and at no other time', () => {
+  const TIMEOUT_MS = 5000
+  const random = seededRandom(1)
+  const timers = new GossipTimers(0)
+  const config = { broadcastTimeoutMs: TIMEOUT_MS, reapIntervalMs: 1e9 }
+  const challenges = new Map<string, number>()
+  const challenge = ({ name }: { name: string }, time: number) => challenges.set(name, time)
+  const roster = makeRoster({ timers, config, challenge, isAlive: () => false })
+  const names = ['a', 'b', 'self']
+  let repeats = 0
+  for (let LTime = 1; LTime < 500; LTime++) {
+    const name = names[random.int(names.length)]!
+    const node = { name, address: { host: '10.0.0.1', port: 1 }, meta: Uint8Array.of(0) } as never
+    const isUp = ['alive', 'leaving'].includes(roster.get(name)?.status ?? '')
+    const steps = [
+      () => (isUp ? roster.nodeLeft(node) : roster.nodeJoined(node)),
+      () => roster.joinIntent({ LTime, Node: name }),
+      () => roster.leaveIntent({ LTime, Node: name, Prune: false }),
+    ]
+    steps[random.int(steps.length)]!()
+    const leaving = ['a', 'b'].filter((each) => roster.get(each)?.status === 'leaving')
+    const earlier = new Map(challenges)
+    challenges.clear()
+    timers.run(timers.now + TIMEOUT_MS)
+    assert.deepEqual([...challenges.keys()].sort(), leaving)
+    repeats += leaving.filter((each) => earlier.get(each) === challenges.get(each)).length
+    roster.check()
+  }
+  assert.ok(repeats > 10)
 })
