@@ -34,7 +34,7 @@ const OTHER_OPERATOR: Record<string, string> = {
   '||': '&&',
 }
 const ASSERTION_OR_LOG =
-  /^(assert|unreachable)$|(^|(?<!Math)[.#])(log|warn|warnOnce|logError)$|\blog\.(trace|debug|info|error)$/
+  /^(assert|unreachable)$|(^|(?<!Math)[.#])(log|emitLog|logError|logFailedRequest|warn|warnOnce)$|\blog\.(trace|debug|info|error)$/
 
 export function mutantsOf(file: string, typescript: string): Mutant[] {
   const source = stripTypeScriptTypes(typescript)
