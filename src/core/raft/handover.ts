@@ -93,16 +93,15 @@ function hasSucceededItself(
  * still waiting for its target to catch up.
  */
 function checkProgress(raft: RaftState, leaderState: LeaderState): void {
-  const { now } = raft
+  const { now, log } = raft
   const { progress, restore } = leaderState
-  const { lastIndex } = raft.log
-  const index = leaderState.replicated(raft.configurations.voters, lastIndex)
+  const index = leaderState.replicated(raft.configurations.voters, log.lastIndex)
   const isIdle = (peer: Progress) =>
     isResponsive(raft, peer) &&
     peer.report?.mayLead === true &&
     peer.report.diskMs <= HEALTHY_DISK_MS_MAX &&
     peer.mode !== 'install'
-  const isWaiting = restore === null && index < lastIndex && index === progress.index
+  const isWaiting = restore === null && index < log.lastIndex && index === progress.index
   const to = isWaiting ? successor(raft, leaderState, isIdle) : undefined
   if (to !== undefined && now - progress.at < STUCK_MS) return
   leaderState.progress = { index, at: now }
@@ -151,6 +150,7 @@ function handOver(
   if (to === undefined || leaderState.transfer !== null) return
   raft.emitLog('warn', `transferring leadership because ${cause}`, { to: to.server.id })
   raft.holdOffUntil = raft.now + HOLD_OFF_MS
+  leaderState.handoverAt = raft.now + RETRY_MS
   startTransfer(raft, leaderState, to, null, isForced)
 }
 
