@@ -72,7 +72,7 @@ test('a test kills the mutant that it notices, and one that always fails kills n
 
 test('a run that hangs is ended at its deadline', async (context) => {
   const { verdict } = await project(context).sandbox.run(
-    'loop.mjs',
+    { path: 'loop.mjs' },
     mutantsOf('loop.ts', PROJECT['loop.ts']),
     'after',
     200,

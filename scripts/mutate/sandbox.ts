@@ -9,16 +9,24 @@ import { childTree } from '../../src/host/process/platform/process-tree.ts'
 import { tierOf } from '../test/tiers.ts'
 import { instrument, type Mutant } from './mutants.ts'
 
+/** A test file, or one of its tests. */
+export interface Target {
+  path: string
+  name?: string
+}
+
 export interface Outcome {
   verdict: 'passed' | 'failed' | 'timed out'
+  /** The name of the first test that has failed. */
+  failedTest: string | undefined
   reached: Mutant[]
   elapsedMs: number
 }
 
 /** Large folders that tests only read. The bundle in `.cache/command` is left out, so that agents run the source. */
 const LINKED = ['node_modules', 'dist/ui', '.cache/programs']
-/** The reporter `spec` marks a failed test with this. */
-const FAILURE_MARK = '✖'
+/** How the reporter `spec` prints a failed test. */
+const FAILURE = /✖ (.*) \([\d.]+ms\)/
 
 export class Sandbox {
   readonly #folder = mkdtempSync(join(tmpdir(), 'mutate-'))
@@ -38,7 +46,7 @@ export class Sandbox {
   }
 
   /** With the side `before`, this is the control: it has the probes, and the original behaviour. */
-  async run(test: string, mutants: Mutant[], side: 'before' | 'after', timeoutMs: number): Promise<Outcome> {
+  async run(target: Target, mutants: Mutant[], side: 'before' | 'after', timeoutMs: number): Promise<Outcome> {
     const modules = [...Map.groupBy(mutants, ({ file }) => join(this.#copy, file))].map(([path, own]) => {
       const original = readFileSync(path, 'utf8')
       writeFileSync(path, instrument(original, own, side, this.#reachedPath))
@@ -46,10 +54,15 @@ export class Sandbox {
     })
     writeFileSync(this.#reachedPath, '')
     const startMs = performance.now()
-    const verdict = await this.#execute(test, timeoutMs)
+    const { verdict, failedTest } = await this.#execute(target, timeoutMs)
     for (const { path, original } of modules) writeFileSync(path, original)
     const ids = readFileSync(this.#reachedPath, 'utf8').split('\n')
-    return { verdict, reached: mutants.filter(({ id }) => ids.includes(id)), elapsedMs: performance.now() - startMs }
+    return {
+      verdict,
+      failedTest,
+      reached: mutants.filter(({ id }) => ids.includes(id)),
+      elapsedMs: performance.now() - startMs,
+    }
   }
 
   close(): void {
@@ -57,11 +70,12 @@ export class Sandbox {
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 3 })
   }
 
-  async #execute(test: string, timeoutMs: number): Promise<Outcome['verdict']> {
+  async #execute({ path, name }: Target, timeoutMs: number): Promise<Pick<Outcome, 'verdict' | 'failedTest'>> {
     const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
     // A killed test cannot remove its temporary files, so they go into the sandbox.
     const env = { ...inherited, TMPDIR: this.#folder, PROCONSUL_TEST_CACHE: join(this.#folder, 'compile-cache') }
-    const child = spawn(process.execPath, [...this.#nodeArgs, test], {
+    const filter = name === undefined ? [] : [`--name=^${name.replace(/\W/g, '.')}$`]
+    const child = spawn(process.execPath, [...this.#nodeArgs, path, ...filter], {
       cwd: this.#copy,
       env: { ...env, NODE_COMPILE_CACHE: env.PROCONSUL_TEST_CACHE },
       stdio: ['ignore', 'pipe', 'ignore'],
@@ -71,18 +85,20 @@ export class Sandbox {
       if (!hasExited(child)) childTree(child).signal('SIGKILL')
     }
     let isLate = false
+    let failedTest: string | undefined
     const timer = setTimeout(() => {
       isLate = true
       this.#kill()
     }, timeoutMs)
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
+      failedTest ??= FAILURE.exec(text)?.[1]
       // System tests must finish, to remove their mounts and namespaces.
-      if (text.includes(FAILURE_MARK) && tierOf(test) !== 'system') this.#kill()
+      if (failedTest !== undefined && tierOf(path) !== 'system') this.#kill()
     })
     const [code] = await once(child, 'exit')
     clearTimeout(timer)
     child.stdout.destroy()
-    if (code === 0) return 'passed'
-    return isLate ? 'timed out' : 'failed'
+    const failure = isLate ? 'timed out' : 'failed'
+    return { verdict: code === 0 ? 'passed' : failure, failedTest }
   }
 }

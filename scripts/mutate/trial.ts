@@ -1,12 +1,12 @@
 /**
  * Decides which mutants the tests kill, by group testing. Each test file runs once with all living mutants, so that
  * survivors share its cost. If it fails, a control run shows that it passes without them and which of them it reaches,
- * and ever smaller groups of those run. Only a mutant that fails the file alone is killed. One mutant can mask another,
+ * and smaller groups of those run. Only a mutant that fails the file alone is killed. One mutant can mask another,
  * which then survives wrongly: run it alone to be sure.
  */
 import type { Candidate, Candidates } from './candidates.ts'
 import { type Mutant, overlap } from './mutants.ts'
-import type { Sandbox } from './sandbox.ts'
+import type { Outcome, Sandbox, Target } from './sandbox.ts'
 
 export interface Result {
   mutant: Mutant
@@ -27,8 +27,10 @@ export interface TrialOptions {
   log(line: string): void
 }
 
-/** The number of smaller groups into which a failing group is split. */
-const PARTS = 4
+/** The search for culprits enlarges its group by this factor after a pass, and reduces it after a failure. */
+const GROWTH = 3
+/** In a slower file, that search runs only the test that has failed. */
+const SLOW_SECONDS = 1.5
 
 export async function runTrial(mutants: Mutant[], options: TrialOptions): Promise<Result[]> {
   const results = new Map<Mutant, Result>()
@@ -60,30 +62,44 @@ async function runFile(
   results: Map<Mutant, Result>,
   { sandbox, timeoutMs, log }: TrialOptions,
 ): Promise<void> {
+  const resultOf = (mutant: Mutant) => results.get(mutant)!
+  const living = () => mutants.filter((mutant) => resultOf(mutant).killer === undefined)
   // Files that start agents wait for much longer than they compute.
   const firstTimeoutMs = timeoutMs(seconds * 2000)
-  const first = await sandbox.run(path, mutants, 'after', firstTimeoutMs)
-  const clean = first.verdict === 'passed' ? first : await sandbox.run(path, mutants, 'before', 2 * firstTimeoutMs)
-  if (clean.verdict !== 'passed') return log(`ignoring ${path}: it has ${clean.verdict} without a mutant`)
 
-  async function narrow(suspects: Mutant[]): Promise<void> {
-    const size = Math.ceil(suspects.length / PARTS)
-    for (let start = 0; start < suspects.length; start += size) {
-      const group = suspects.slice(start, start + size)
-      const { verdict, reached } = await sandbox.run(path, group, 'after', timeoutMs(clean.elapsedMs))
-      if (verdict === 'passed' || reached.length === 0) continue
-      if (group.length > 1) await narrow(group)
-      else {
-        results.get(group[0]!)!.killer = path
+  /** Kills the mutants that fail the target alone. @returns its control run */
+  async function blame(target: Target): Promise<Outcome> {
+    const control = await sandbox.run(target, living(), 'before', 2 * firstTimeoutMs)
+    if (control.verdict !== 'passed') return control
+    // A mutant that many files have reached and passed is an unlikely culprit, so it comes last.
+    const suspects = control.reached.toSorted((a, b) => resultOf(a).passed.size - resultOf(b).passed.size)
+    for (let size = 1; suspects.length > 0; ) {
+      const group = suspects.slice(0, size)
+      const { verdict, reached } = await sandbox.run(target, group, 'after', timeoutMs(control.elapsedMs))
+      const isGuilty = verdict !== 'passed' && reached.length > 0
+      if (isGuilty && group.length === 1) {
+        resultOf(group[0]!).killer = path
         log(`killed ${group[0]!.id}: ${path} has ${verdict}`)
       }
+      if (!isGuilty || group.length === 1) suspects.splice(0, size)
+      size = isGuilty ? Math.ceil(group.length / GROWTH) : size * GROWTH
     }
+    return control
   }
 
-  if (clean !== first) await narrow(clean.reached)
-  for (const mutant of mutants) results.get(mutant)!.untried.delete(path)
-  for (const result of clean.reached.map((mutant) => results.get(mutant)!)) {
-    if (result.killer === undefined) result.passed.add(path)
+  let outcome: Outcome | undefined
+  while (outcome?.verdict !== 'passed' && living().length > 0) {
+    const count = living().length
+    outcome = await sandbox.run({ path }, living(), 'after', firstTimeoutMs)
+    if (outcome.verdict === 'passed') break
+    if (seconds > SLOW_SECONDS && outcome.failedTest !== undefined) await blame({ path, name: outcome.failedTest })
+    if (living().length < count) continue
+    outcome = await blame({ path })
+    if (outcome.verdict !== 'passed') return log(`ignoring ${path}: it has ${outcome.verdict} without a mutant`)
+  }
+  for (const mutant of living()) {
+    resultOf(mutant).untried.delete(path)
+    if (outcome?.reached.includes(mutant)) resultOf(mutant).passed.add(path)
   }
 }
 
