@@ -156,3 +156,20 @@ test('the delay after a refused vote doubles with each election, until a leader 
   script.receive(heartbeatOf(script.status.term))
   assert.equal(delayAfterRefusal(), 100)
 })
+
+test('a follower that has postponed its campaign for a failing disk begins it soon after the disk works again', () => {
+  const script = withFailingDisk()
+  while (script.status.leader !== null) script.wait(10)
+  script.durable = true
+  script.step({ kind: 'persisted', write: script.takeEffects('persist')[0]!.write })
+  // The write has hung, which gives the leader one more heartbeat timeout.
+  assert.equal(script.wait(1000).status.role, 'candidate')
+})
+
+test('a follower whose disk hangs holds a bounded number of responses, and rejects further requests', () => {
+  const script = following()
+  script.durable = false
+  const append = appendOf(4, [1, 1], [command(2, 4)])
+  for (let held = 0; held < 4096; held++) assert.equal(script.receive(append), undefined)
+  assert.partialDeepStrictEqual(script.receive(append), { success: false })
+})

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { DiskError } from '../disk/error.ts'
 import { openLogFiles } from './files.ts'
 import { Reserve, segmentFactor } from './reserve.ts'
 
@@ -45,4 +46,14 @@ test('large batches get larger segments, but only on a disk with ample space', a
   const factors = await Promise.all([4000, 200_000, 3_000_000].map((bytes) => factor(bytes, 2 ** 31)))
   assert.deepEqual(factors, [1, 3, 8])
   assert.deepEqual([await factor(3_000_000, 2 ** 29), await factor(3_000_000, undefined)], [1, 1])
+})
+
+test('only a snapshot that lacks space gets the advice to free some', async () => {
+  const { reserve } = onDisk(0)
+  const failing = (error: Error) => reserve.use(() => Promise.reject(error), undefined)
+  await assert.rejects(failing(new DiskError('full', 'no space')), {
+    kind: 'full',
+    message: /^no space\. .* Free disk/,
+  })
+  for (const error of [new DiskError('io', 'broken'), new Error('other')]) await assert.rejects(failing(error), error)
 })
