@@ -267,6 +267,19 @@ suite('coordinates', () => {
     assert.ok(a.coordinate.Error < 0.5)
   })
 
+  test("an observation changes the coordinate by Vivaldi's rule, with heights as one more leg of the path", () => {
+    const at = (x: number, Height: number) => ({ Vec: [x, 0, 0, 0, 0, 0, 0, 0], Error: 1, Adjustment: 0, Height })
+    const client = new CoordinateClient(seededRandom(1), at(0.1, 0.02))
+    // The estimate is 0.1 + 0.02 + 0.03, so it is 0.08 too low. Equal errors and CC = 1/4 make that a force of 0.01.
+    client.update('x', at(0, 0.03), 0.23)
+    const { Vec, Height, Adjustment, Error: error } = client.coordinate
+    const expected = [0.11, 0.02 + (0.05 * 0.01) / 0.1, (0.23 - 0.165) / 40, 7 / 8 + 0.08 / 0.23 / 8]
+    // Gravity adds less than this.
+    const TOLERANCE = 1e-6
+    for (const [n, value] of [Vec![0]!, Height, Adjustment, error].entries())
+      assert.ok(Math.abs(value - expected[n]!) < TOLERANCE, `${value} instead of ${expected[n]}`)
+  })
+
   test('invalid observations are rejected without effect', () => {
     const client = new CoordinateClient(seededRandom(1))
     const origin = originCoordinate()

@@ -5,6 +5,7 @@ import { makeHistoryCluster } from '../../../../test/support/kv-history.ts'
 import { seededRandom } from '../../../base/random.ts'
 import type { Store } from '../store.ts'
 import { type ChangeBatch, changesAfter, type FeedPosition } from './changes.ts'
+import { deletedKeys } from './reads.ts'
 
 function readBatch(store: Store, prefix: string, after: FeedPosition, limit: number) {
   return store.read((txn) => {
@@ -76,4 +77,14 @@ test('a reader that continues gets the batches of one that starts at the same po
     }
   }
   assert.ok(counts.gone > 30 && counts.batches > 300, JSON.stringify(counts))
+})
+
+test('the search for deleted keys yields while it passes over many others', () => {
+  const { store, put, retain } = makeHistoryCluster()
+  retain('')
+  for (let n = 0; n < 2100; n++) put(`a/${n}`, 'v')
+  assert.equal(
+    store.read((txn) => [...deletedKeys(txn, 'a/', 10, undefined)].length),
+    2,
+  )
 })

@@ -183,3 +183,20 @@ test("an upstream's failing extension does not block its callers, even if it is 
   assert.equal(applyExtensions(reader, { service: { Kind: 'connect-proxy', Proxy: {} } } as ProxyInput, config), config)
   assert.deepEqual(warnings, ['skipping extension "builtin/aws/lambda" of service "function": invalid ARN "f"'])
 })
+
+test('each local authorization service gets a cluster, which resolves only a host name', async () => {
+  const extensions = ['localhost:9191', '127.0.0.1:9192', '[::1]:9193', ':9194'].map((URI) => ({
+    Name: 'builtin/ext-authz',
+    Arguments: { Config: { GrpcService: { Target: { URI } } } },
+  }))
+  const { clusters } = await sidecar([defaults('web', ...extensions)])
+  assert.deepEqual(
+    clusters.filter(({ name }) => name?.startsWith('local_ext_authz')).map(({ name, type }) => `${name} ${type}`),
+    [
+      'local_ext_authz STRICT_DNS',
+      'local_ext_authz_2 STATIC',
+      'local_ext_authz_3 STATIC',
+      'local_ext_authz_4 STRICT_DNS',
+    ],
+  )
+})

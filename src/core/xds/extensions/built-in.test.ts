@@ -33,6 +33,7 @@ test('invalid arguments are refused with their cause', () => {
     ['lua', { Script: 1 }, /Script must be a string/],
     ['aws/lambda', {}, /ARN is required/],
     ['ext-authz', {}, /exactly one of GrpcService or HttpService/],
+    ['ext-authz', { ...target({ URI: ':1' }), ProxyType: 'mesh-gateway' }, /unexpected ProxyType/],
     ['ext-authz', target({ URI: 'example.com:80' }), /invalid host for Target.URI/],
     ['ext-authz', target({ URI: 'localhost' }), /expected host:port/],
     ['ext-authz', { Config: { ...target({ URI: ':1' }).Config, StatusOnError: 1 } }, /status code 1 is not supported/],

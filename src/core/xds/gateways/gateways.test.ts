@@ -312,6 +312,21 @@ suite('terminating gateway', () => {
     })
   })
 
+  test('the Host header is rewritten unless the entry disables that for the service', async () => {
+    const { routes } = await generateFor({
+      entries: [
+        ...['api', 'web'].map((name) => protocol(name, 'http')),
+        linking({ Name: 'api', DisableAutoHostRewrite: true }, { Name: 'web' }),
+      ],
+      services: [GATEWAY],
+      proxy: 'exit',
+    })
+    assert.deepEqual(
+      routes.map(({ virtual_hosts }) => virtual_hosts?.[0]?.routes?.[0]?.route?.auto_host_rewrite),
+      [undefined, true],
+    )
+  })
+
   test('without services, the port is open but leads nowhere', async () => {
     const { listeners, clusters } = await generateFor({ services: [GATEWAY], proxy: 'exit' })
     assert.deepEqual(clusters, [])

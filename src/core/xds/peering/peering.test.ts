@@ -262,7 +262,14 @@ test("a peer's names and addresses neither displace local routes nor reach Envoy
       },
       {
         ...FROM_PEERS,
-        dialedPeers: [{ peer: 'east', serverName: local, addresses: [{ host: '198.51.100.1', port: 443 }] }],
+        dialedPeers: [
+          { peer: 'east', serverName: local, addresses: [{ host: '198.51.100.1', port: 443 }] },
+          {
+            peer: 'north',
+            serverName: 'server.dc1.peering.north.consul',
+            addresses: [{ host: 'not a host', port: 443 }],
+          },
+        ],
       },
     ),
   })

@@ -319,3 +319,24 @@ test("an upstream's certificate may spell its name as Consul does", async () => 
     ['db(1)', 'db%281%29'],
   )
 })
+
+test("an exposed HTTP check goes to its URL's port, or to that of its scheme", async () => {
+  const urls = ['http://localhost/a', 'https://localhost/b', 'https://localhost:8443/c', 'no URL']
+  const checks = urls.map((HTTP, n) => ({ checkId: HTTP, port: 21500 + n, run: { GRPC: '', HTTP } }))
+  const { clusters, warnings } = await generateWeb(
+    { Expose: { Checks: true } },
+    { answer: (query) => (query === 'exposedChecks' ? checks : undefined) },
+  )
+  assert.deepEqual(
+    clusters.flatMap(({ name }) => /^exposed_cluster_(\d+)$/.exec(name!)?.[1] ?? []),
+    ['80', '443', '8443'],
+  )
+  assert.match(warnings.join(), /not exposing path "no URL"/)
+})
+
+test("the application's cluster resolves a host name, unless a socket takes its place", async () => {
+  const typeOf = async (proxy: Fields) =>
+    (await generateWeb({ LocalServiceAddress: 'app.internal', ...proxy })).clusters[0]?.type
+  assert.equal(await typeOf({}), 'LOGICAL_DNS')
+  assert.equal(await typeOf({ LocalServiceSocketPath: '/run/app.sock', LocalServicePort: 0 }), 'STATIC')
+})
