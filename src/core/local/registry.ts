@@ -348,7 +348,7 @@ export class Registry {
   /** For a service that a client has registered again, and that the configuration no longer has. */
   #removeConfiguredTags(now: Instant, id: string): void {
     const entry = this.#state.services.get(id)
-    if (!entry?.service || entry.deleted || !entry.tagging?.areConfigured) return
+    if (!entry?.service || !entry.tagging?.areConfigured) return
     const { token, defaults, tagging } = entry
     const service = withDeclaredTags(entry.registered ?? entry.service, entry)
     this.storeService(now, service, { token, defaults, tagsFrom: tagging.tagsFrom })
