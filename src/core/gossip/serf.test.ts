@@ -265,6 +265,20 @@ suite('serf', () => {
     assert.equal(all[0]!.serf.member('n1')!.addr, all[1]!.address.host)
   })
 
+  test('a query about a name conflict is answered only by the other members that know the name', () => {
+    const { sim, all } = pool(3)
+    const respondersFor = (name: string) => {
+      const ticket = sim.ticket()
+      sim.inject(all[0]!, { kind: 'query', ticket, name: '_serf_conflict', payload: text(name) })
+      sim.run(5000)
+      return all[0]!.effects.flatMap((each) =>
+        each.kind === 'query-response' && each.ticket === ticket ? each.from : [],
+      )
+    }
+    assert.deepEqual(respondersFor('n1').sort(), ['n0', 'n2'])
+    assert.deepEqual(respondersFor('unknown'), [])
+  })
+
   test('a member that fails the admission check cannot join', () => {
     const sim = new Simulation({ seed: 1 })
     const other = sim.add('other', { dc: 'two' })
