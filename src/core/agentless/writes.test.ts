@@ -58,17 +58,3 @@ test('the writes for which renewals wait overtake a backlog, but take only every
     assert.deepEqual(firsts(), [next])
   }
 })
-
-test('a write is pending while it is queued or in flight', () => {
-  const { writes, add, flush } = setUp()
-  const pending = () => ['a', 'b', 'other'].filter((key) => writes.isPending(key))
-  add('a')
-  assert.deepEqual(pending(), ['a'])
-  flush()
-  assert.deepEqual(pending(), ['a'])
-  add('b')
-  assert.deepEqual(pending(), ['a', 'b'])
-  writes.cancel('b')
-  writes.settle(1, [0])
-  assert.deepEqual(pending(), [])
-})

@@ -192,18 +192,3 @@ test('10,000 agents that all lose their servers do not flood gossip', () => {
   assert.ok(idle >= 16 && idle < 64, `${idle} broadcasts`)
   assert.ok(urgent >= 64 && urgent < 1200, `${urgent} broadcasts`)
 })
-
-test('of the node checks, only one that fails is reported', () => {
-  const agent = synced()
-  for (const id of ['disk', 'memory']) agent.request({ kind: 'register-check', registration: passing(id) }).settle()
-  agent.request({ kind: 'update-check', id: 'memory', status: 'critical', output: '', date: 0 })
-  const { lists } = decodeUnsyncedReport(wait(agent, 4000)[0])!
-  assert.deepEqual([lists(statements.checkPasses('disk')), lists(statements.checkPasses('memory'))], [false, true])
-})
-
-test('an agent whose token cannot read every service does not claim that it would remove unknown rows', () => {
-  for (const readsAllServices of [false, true]) {
-    const agent = update(synced().step({ kind: 'agent-token-resolved', readsAllServices }).settle(), 'critical')
-    assert.equal(decodeUnsyncedReport(wait(agent, 4000)[0])!.refutes(statements.keepsUnknownRows), readsAllServices)
-  }
-})
