@@ -127,3 +127,7 @@ test('the bound follows the size of the state and the free space', () => {
   assert.equal(retentionBound(100 * MIB, 300 * MIB), 100 * MIB)
   assert.equal(retentionBound(100 * MIB, 50 * MIB), 0)
 })
+
+test('retained entries cause no writes while nothing changes', () => {
+  assert.deepEqual(installing().clearEffects().pass(1000).takeEffects('persist'), [])
+})

@@ -57,3 +57,8 @@ test('only a snapshot that lacks space gets the advice to free some', async () =
   })
   for (const error of [new DiskError('io', 'broken'), new Error('other')]) await assert.rejects(failing(error), error)
 })
+
+test('the free space is unknown on a file system without a size, and for a missing folder', async () => {
+  // Linux reports no blocks for /proc, and other systems lack it.
+  for (const path of ['/proc', 'missing']) assert.equal(await openLogFiles(path).freeBytes!(), undefined)
+})

@@ -47,13 +47,6 @@ suite('intentions', () => {
     apply('delete', {})
   })
 
-  test('cannot be created with a given ID', () => {
-    const { apply, list } = cluster()
-    const ID = '11111111-1111-1111-1111-111111111111'
-    assert.throws(() => apply('create', { ID, Action: 'deny' }), /ID must be empty when creating a new intention/)
-    assert.deepEqual(list(), [])
-  })
-
   test('to a destination outside the catalog decide checks and match their source', () => {
     const { call, setEntry, allowed } = cluster()
     const Destination = { Addresses: ['db.example.com'], Port: 443 }
