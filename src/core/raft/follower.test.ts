@@ -159,11 +159,12 @@ test('the delay after a refused vote doubles with each election, until a leader 
 
 test('a follower that has postponed its campaign for a failing disk begins it soon after the disk works again', () => {
   const script = withFailingDisk()
-  while (script.status.leader !== null) script.wait(10)
+  while (script.status.leader !== null) {
+    for (const { write } of script.wait(10).takeEffects('persist'))
+      script.step({ kind: 'persist-failed', write, why: 'no space' })
+  }
   script.durable = true
-  script.step({ kind: 'persisted', write: script.takeEffects('persist')[0]!.write })
-  // The write has hung, which gives the leader one more heartbeat timeout.
-  assert.equal(script.wait(1000).status.role, 'candidate')
+  assert.equal(script.wait(500).status.role, 'candidate')
 })
 
 test('a follower whose disk hangs holds a bounded number of responses, and rejects further requests', () => {
