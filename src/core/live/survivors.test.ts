@@ -7,6 +7,6 @@ import { HEALTH_ROWS } from './survivors.ts'
 
 test('a node has had an agent only if it has the gossip check', () => {
   const row = instance('n1', 'web')
-  const withGossip = { ...row, Checks: [...row.Checks!, check('n1', SERF_HEALTH, 'critical')] }
-  assert.deepEqual([withGossip, row, { ...row, Checks: null }].map(HEALTH_ROWS.hadAgent), [true, false, false])
+  const withGossip = { ...row, Checks: [...row.Checks, check('n1', SERF_HEALTH, 'critical')] }
+  assert.deepEqual([withGossip, row, { ...row, Checks: [] }].map(HEALTH_ROWS.hadAgent), [true, false, false])
 })

@@ -1,4 +1,4 @@
-/** Tests how a new cluster's log begins: with a configuration, or with a snapshot. */
+/** Tests how a log begins: with a configuration, or with a snapshot. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { NO_HARD_STATE } from './messages.ts'
@@ -32,4 +32,16 @@ test('a bootstrap from a snapshot leaves the state that a restart with it would'
     assert.deepEqual(script.status, restarted.status)
     assert.deepEqual(script.wait(1).status, restarted.wait(1).status)
   }
+})
+
+test('a restored snapshot counts as applied at once, and the status names it', () => {
+  const script = new Script().leadAll()
+  assert.partialDeepStrictEqual(script.status, { snapshotIndex: 0, snapshotTerm: 0 })
+  script.step({ kind: 'restore-snapshot', ticket: 1, index: 50 }, { kind: 'replaced', ticket: 1, ok: true })
+  assert.partialDeepStrictEqual(script.status, {
+    snapshotIndex: 51,
+    snapshotTerm: 2,
+    commitIndex: 51,
+    appliedIndex: 51,
+  })
 })

@@ -174,3 +174,36 @@ test('a follower whose disk hangs holds a bounded number of responses, and rejec
   for (let held = 0; held < 4096; held++) assert.equal(script.receive(append), undefined)
   assert.partialDeepStrictEqual(script.receive(append), { success: false })
 })
+
+test('the write of entries that were replaced meanwhile does not acknowledge or commit their replacements', () => {
+  const script = following()
+  script.durable = false
+  script.receive(appendOf(4, [1, 1], [command(2, 2), command(3, 2)]))
+  const completeWrite = () => script.step({ kind: 'persisted', write: script.takeEffects('persist').at(-1)!.write })
+  script.receive(appendOf(4, [1, 1], [command(2, 4), command(3, 4)], 3))
+  assert.deepEqual([completeWrite().status.commitIndex, script.responseTo(script.lastRequest)], [1, undefined])
+  assert.equal(completeWrite().status.commitIndex, 3)
+  assert.partialDeepStrictEqual(script.responseTo(script.lastRequest), { success: true })
+})
+
+test('a peer without pre-votes counts as granting only once its own heartbeat timeout must have passed', () => {
+  const script = new Script({ options: { preVote: true } })
+  script.receive({ ...heartbeatOf(4), status: { ...STATUS, leaseMs: 500 } })
+  const start = script.now
+  script.step({ kind: 'lost', id: script.wait(500).sentTo('s2')[0]!.id, refused: true })
+  const askedAt: number[] = []
+  while (script.status.term === 4) {
+    for (const { id } of script.wait(10).sentTo('s3')) {
+      askedAt.push(script.now - start)
+      script.step({ kind: 'lost', id, unknownType: true })
+    }
+  }
+  assert.ok(askedAt[0]! < 1000 && askedAt.at(-1)! >= 1000, `${askedAt}`)
+})
+
+test('a held TimeoutNow is answered once', () => {
+  const script = following()
+  script.receive({ type: 'timeout-now', term: 4, resumesOnReply: true })
+  const answers = script.wait(5000).takeEffects('respond')
+  assert.equal(answers.filter(({ body }) => body.type === 'timeout-now').length, 1)
+})

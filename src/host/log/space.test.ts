@@ -1,9 +1,10 @@
-/** Tests the log's background work on a simulated disk: spare segments, a lack of space, and the tail marker. */
+/** Tests the log on a simulated disk: spare segments, a lack of space, failed writes and the tail marker. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../../base/logging/log.ts'
 import { seededRandom } from '../../base/random.ts'
 import { type Entry, NO_HARD_STATE } from '../../core/raft/messages.ts'
+import { NO_DATA } from '../../core/raft/state.ts'
 import { SimLogFiles } from '../../sim/log-files.ts'
 import { World } from '../../sim/world.ts'
 import { type Change, NO_CHANGE } from './body.ts'
@@ -35,7 +36,11 @@ async function start(overrides: Partial<LogFiles> = {}, segmentBytes = SEGMENT_B
     await write({ entries: [entry] })
     last++
   }
-  return { disk, log, pass, settle, open, write, append, last: () => last }
+  const reload = () =>
+    settle(log.close())
+      .then(open)
+      .then((again) => settle(again.load()))
+  return { reload, disk, log, pass, settle, open, write, append, last: () => last }
 }
 
 suite('spare segments', () => {
@@ -81,7 +86,7 @@ suite('a full disk', () => {
       async () => {
         for (;;) {
           await started.append(100)
-          if (started.log.lowSpace() !== undefined) lowFrom.push(started.last())
+          if (started.log.lowSpace!() !== undefined) lowFrom.push(started.last())
         }
       },
       { kind: 'full' },
@@ -99,7 +104,7 @@ suite('a full disk', () => {
     const { disk, log, append, pass } = await filled()
     disk.full = false
     await pass(1100)
-    assert.equal(log.lowSpace(), undefined)
+    assert.equal(log.lowSpace!(), undefined)
     await append(100)
   })
 
@@ -118,7 +123,7 @@ suite('a full disk', () => {
     saved.resolve()
     await settle(using)
     await pass(20)
-    assert.deepEqual([disk.files.get(RESERVE)?.stored.length, log.lowSpace()], [SEGMENT_BYTES / 2, undefined])
+    assert.deepEqual([disk.files.get(RESERVE)?.stored.length, log.lowSpace!()], [SEGMENT_BYTES / 2, undefined])
   })
 })
 
@@ -201,4 +206,56 @@ test('every range of entries is read back exactly', async () => {
       )
     }
   }
+})
+
+suite('a failed write', () => {
+  const entryOf = (index: number, term: number): Entry => ({
+    index,
+    term,
+    type: 'noop',
+    data: NO_DATA,
+    extensions: null,
+  })
+
+  test('is repeated with only the latest version of the entries in its page', async () => {
+    const { disk, write, reload } = await start()
+    await write({ entries: [1, 2, 3].map((index) => entryOf(index, 1)) })
+    await write({ truncateFrom: 2, entries: [entryOf(2, 2)] })
+    disk.failures = 1
+    await write({ entries: [entryOf(3, 2)] })
+    const { entries } = await reload()
+    assert.deepEqual(
+      entries.map(({ term }) => term),
+      [1, 2, 2],
+    )
+  })
+
+  test('prevents the start, unless the disk is full', async () => {
+    for (const code of ['EIO', 'ENOSPC']) {
+      const overrides: Partial<LogFiles> = {}
+      const { disk, log, append, settle, open } = await start(overrides)
+      await append(1)
+      await settle(log.close())
+      const files = disk.open()
+      const write = () => Promise.reject(Object.assign(new Error(code), { code }))
+      overrides.open = async (name) => ({ ...(await files.open(name)), write })
+      if (code === 'EIO') await assert.rejects(open(), { kind: 'io' })
+      else assert.equal((await settle((await open()).load())).last, 1)
+    }
+  })
+
+  test('that is out of order does not affect the one queued before it', async () => {
+    const { log, settle } = await start()
+    const writes = [1, 2, 9].map((index) => log.write({ ...NO_CHANGE, entries: [entryOf(index, 1)] }))
+    assert.deepEqual(
+      (await settle(Promise.allSettled(writes))).map(({ status }) => status),
+      ['fulfilled', 'fulfilled', 'rejected'],
+    )
+  })
+})
+
+test('a batch may exceed every reusable buffer', async () => {
+  const { append, reload } = await start()
+  await append(5 << 20)
+  assert.equal((await reload()).entries[0]?.data.length, 5 << 20)
 })
