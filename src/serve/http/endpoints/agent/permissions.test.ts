@@ -72,3 +72,10 @@ test("a shared service replaces the server's earlier one with its ID only if the
   const own = api.backend.self.services().map(({ service }) => service.ID)
   assert.deepEqual(own, ['db'])
 })
+
+test('only a token that may represent a service learns whether a connection to it is authorized', async () => {
+  const { send } = await agentWith()
+  const body = { Target: 'web', ClientCertURI: 'spiffe://a.consul/ns/default/dc/dc1/svc/db' }
+  const { text } = await send(rule('service', 'web', 'read'), 'POST agent/connect/authorize', body)
+  assert.match(text, /lacks permission 'service:write' on "web"/)
+})
