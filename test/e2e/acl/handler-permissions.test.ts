@@ -163,6 +163,7 @@ test('the history shows a token only the events that it may read, and says that 
     const { secret } = await makeToken(rule('node', nodes, 'read') + rule('service', services, 'read'))
     const response = await fetch(`${agent.http}/v1/history?service=web`, { headers: { 'X-Consul-Token': secret } })
     const { Events, Complete } = (await response.json()) as { Events: unknown[]; Complete: boolean }
+    assert.doesNotMatch(JSON.stringify(Events), /"(AccessorID|TokenDescription)":"[^"]/)
     return { isShown: Events.length > 0, Complete }
   }
   await cluster.until('the event to be recorded', async () => (await historyFor('*', '*')).isShown)
