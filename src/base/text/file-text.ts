@@ -19,8 +19,13 @@ export function withLineFeeds(text: string): string {
   return bare > 0 && bare >= text.split('\n').length - 1 ? text.replace(BARE_CR, '\n') : text
 }
 
+const hasUtf8Bom = (bytes: Uint8Array) => UTF8_BOM.every((byte, i) => bytes[i] === byte)
+
+/** Whether the file has no byte-order mark and is not UTF-16. Consul reads no other configuration file. */
+export const isPlainUtf8 = (bytes: Uint8Array): boolean => !hasUtf8Bom(bytes) && encodingOf(bytes) === 'utf-8'
+
 function decodeFile(bytes: Uint8Array): string {
-  if (UTF8_BOM.every((byte, i) => bytes[i] === byte)) return textFromBytes(bytes.subarray(UTF8_BOM.length))
+  if (hasUtf8Bom(bytes)) return textFromBytes(bytes.subarray(UTF8_BOM.length))
   const encoding = encodingOf(bytes)
   // TextDecoder strips the byte-order mark.
   return encoding === 'utf-8' ? textFromBytes(bytes) : new TextDecoder(encoding).decode(bytes)

@@ -1,4 +1,5 @@
 /** Finds the settings in an agent's flags and files that Consul rejects. */
+import { readFileSync } from 'node:fs'
 import { bootstrapEntries } from '../../../agent/config/blocks/bootstrap-entries.ts'
 import { decodeSettings } from '../../../agent/config/input/decode.ts'
 import {
@@ -13,6 +14,7 @@ import type { Settings } from '../../../agent/config/input/settings.ts'
 import { isMap } from '../../../base/data/is-map.ts'
 import { parseGoFlags } from '../../../base/go/flags.ts'
 import { messageOf } from '../../../base/message-of.ts'
+import { isPlainUtf8, textOfFile } from '../../../base/text/file-text.ts'
 import { laterParts } from '../../../model/config-entries/later-uses.ts'
 import { type Finding, unseen } from './finding.ts'
 import { entryName } from './uses.ts'
@@ -61,7 +63,14 @@ export function checkSettings(args: readonly string[]): CheckedSettings {
       checked.findings.push(unseen(subject, oneLine(error)))
     }
   }
-  for (const path of values['config-file'] ?? []) read(path, () => readSources([path], format, nodeConfigDisk).sources)
+  const readFile = (subject: string) => {
+    const bytes = readFileSync(subject)
+    if (!isPlainUtf8(bytes))
+      checked.findings.push({ standing: 'fails', subject, says: 'save it as UTF-8 without a byte-order mark' })
+    return textOfFile(bytes)
+  }
+  const disk = { ...nodeConfigDisk, read: readFile }
+  for (const path of values['config-file'] ?? []) read(path, () => readSources([path], format, disk).sources)
   read(FLAG_SOURCE, () => (values.hcl ?? []).map((text) => ({ name: FLAG_SOURCE, format: 'hcl', text })))
   return checked
 }

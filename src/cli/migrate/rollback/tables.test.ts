@@ -84,6 +84,19 @@ test('keys are found in sidecars, flags and bootstrap entries, in any case, but 
   assert.equal(checkSettings([`-config-file=${folder}/none`]).findings[0]?.standing, 'unseen')
 })
 
+test('a file is named if Consul cannot read its encoding', () => {
+  for (const [format, text] of Object.entries({ json: '{"datacenter":"a"}\r\n', hcl: 'datacenter = "a"\r\n' })) {
+    const file = join(folder, `encoded.${format}`)
+    const found = (bytes: Buffer) => {
+      writeFileSync(file, bytes)
+      return checkSettings([`-config-file=${file}`]).findings.map(({ standing, says }) => `${standing}: ${says}`)
+    }
+    assert.deepEqual(found(Buffer.from(text)), [])
+    for (const bytes of [Buffer.from(`\uFEFF${text}`), Buffer.from(`\uFEFF${text}`, 'utf16le')])
+      assert.deepEqual(found(bytes), ['fails: save it as UTF-8 without a byte-order mark'])
+  }
+})
+
 function* wireFields(shape: WireShape, at: string, above: WireShape[] = []): Generator<string> {
   if (above.includes(shape)) return
   if (shape.kind === 'pointer') yield* wireFields(shape.to, at, [...above, shape])
