@@ -83,6 +83,13 @@ test('it says what it could not check, and why', async () => {
   }
 })
 
+test('a token that has the management policy through a role sees everything', async () => {
+  const admin = '7c2d9f60-0000-4000-8000-000000000003'
+  await put(server, 'acl/role', { Name: 'admins', Policies: [{ Name: 'global-management' }] })
+  await put(server, 'acl/token', { SecretID: admin, Roles: [{ Name: 'admins' }] })
+  assert.match((await check(server, admin)).out, /^Nothing was found/)
+})
+
 test('it needs no leader', async () => {
   const lonely = await start(['-server', '-bootstrap-expect=2'], { wait: false })
   const other = await start([

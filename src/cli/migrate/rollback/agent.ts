@@ -77,13 +77,19 @@ const READ_ALL_POLICIES = [MANAGEMENT_POLICY_ID, READ_ONLY_POLICY_ID]
 
 /** Lists omit what the token may not read, and without a token they do not say so. */
 async function requireAllVisible(consul: Consul, signal: AbortSignal): Promise<void> {
-  const seesAll = await consul.acl.tokens.self({ stale: true, signal }).then(
-    ({ Policies }) => Policies?.some(({ ID = '' }) => READ_ALL_POLICIES.includes(ID)),
-    (error: unknown) => {
-      if (errorOfResponse(error)?.code === 'acl-disabled') return true
-      if (error instanceof ApiError && error.status === 403) return false
-      throw error
-    },
-  )
+  const seesAll = await readsAll(consul, signal).catch((error: unknown) => {
+    if (errorOfResponse(error)?.code === 'acl-disabled') return true
+    if (error instanceof ApiError && error.status === 403) return false
+    throw error
+  })
   if (!seesAll) throw new Error(`ACLs may hide some of them: ${NEEDS_MANAGEMENT}`)
+}
+
+async function readsAll({ acl }: Consul, signal: AbortSignal): Promise<boolean> {
+  const options = { stale: true, signal }
+  const isReadAll = ({ ID = '' }: { ID?: string }) => READ_ALL_POLICIES.includes(ID)
+  const { AccessorID, Policies, Roles } = await acl.tokens.self(options)
+  if (Policies?.some(isReadAll)) return true
+  if (!Roles?.length) return false
+  return (await acl.tokens.readExpanded(AccessorID, options)).ExpandedPolicies?.some(isReadAll) ?? false
 }
