@@ -90,6 +90,12 @@ test('a token that has the management policy through a role sees everything', as
   assert.match((await check(server, admin)).out, /^Nothing was found/)
 })
 
+test('it names a DNS token that was set at runtime', async (t) => {
+  await put(server, 'agent/token/dns', { Token: ROOT })
+  t.after(() => put(server, 'agent/token/dns', { Token: '' }))
+  assert.match((await check(server)).out, /^Consul would lose:\n {2}the DNS token: [^\n]*default token\n$/)
+})
+
 test('it needs no leader', async () => {
   const lonely = await start(['-server', '-bootstrap-expect=2'], { wait: false })
   const other = await start([

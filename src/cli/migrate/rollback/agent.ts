@@ -33,6 +33,7 @@ export async function checkAgent(
   if (role === undefined) return { findings: failures, isClient: false }
   const isClient = role === 'client'
   const hasProxies = await check(REGISTRATIONS, addServices(consul, uses, isClient, signal))
+  await check("this agent's DNS token", addDnsToken(consul, uses, signal))
   if (!isClient) {
     // A stale read needs no leader, and is not forwarded to a Consul server, which has dropped what it lacks.
     const saved = consul.snapshot.save({ stale: true, signal })
@@ -59,6 +60,12 @@ async function addServices(consul: Consul, uses: Uses, withPorts: boolean, signa
     uses.addConditionalTag(ServiceID, Tag)
   await requireAllVisible(consul, signal)
   return services.some(({ Kind }) => Kind)
+}
+
+async function addDnsToken(consul: Consul, uses: Uses, signal: AbortSignal): Promise<void> {
+  // This name needs no server.
+  const { Agent } = await consul.agent.explainDns('7f000001.addr', { relative: true, signal })
+  if (Agent.Token === 'dns') uses.addDnsToken()
 }
 
 /** For a client agent that configures proxies. */

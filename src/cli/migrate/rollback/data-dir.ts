@@ -6,10 +6,8 @@ import { messageOf } from '../../../base/message-of.ts'
 import { readService } from '../../../core/local/persisted.ts'
 import { readLayout } from '../../../host/disk/layout.ts'
 import type { Version } from '../../../model/fields.ts'
-import { type Finding, isBefore, unseen } from './finding.ts'
+import { type Finding, unseen } from './finding.ts'
 import { Uses } from './uses.ts'
-
-const DNS_TOKEN_SINCE: Version = [1, 17]
 
 export interface DataDirRequest {
   dataDir: string
@@ -41,8 +39,7 @@ export async function checkDataDir({
       if (Ports?.length && !skipsPorts) uses.addFeature('service-ports', ID)
       for (const { tag } of stored.conditionalTags ?? []) uses.addConditionalTag(ID, tag)
     }
-    if ((read('acl-tokens.json') as { dns?: string } | undefined)?.dns && isBefore(consul, DNS_TOKEN_SINCE))
-      lose('the DNS token', 'Consul answers DNS queries with the default token')
+    if ((read('acl-tokens.json') as { dns?: string } | undefined)?.dns) uses.addDnsToken()
     return { findings: uses.findings(), hasProxies }
   } catch (error) {
     return { findings: [...uses.findings(), unseen(dataDir, messageOf(error))], hasProxies }

@@ -45,6 +45,8 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'acl-cas': IN_REQUESTS,
 }
 
+const DNS_TOKEN_SINCE: Version = [1, 17]
+
 /** The entry of the kind `mesh` has no name of its own. */
 export const entryName = ({ Kind, Name }: ConfigEntry): string => (Kind === 'mesh' ? Kind : `${Kind} ${Name}`)
 
@@ -97,6 +99,11 @@ export class Uses {
   addConditionalTag(serviceId: string, tag: string): void {
     const says = 'Consul registers only the declared tags, so names with these tags stop resolving'
     this.add({ standing: 'lost', subject: 'conditional tags', says }, `${tag} of ${serviceId}`)
+  }
+
+  addDnsToken(): void {
+    const says = 'Consul answers DNS queries with the default token'
+    if (isBefore(this.#consul, DNS_TOKEN_SINCE)) this.add({ standing: 'lost', subject: 'the DNS token', says }, '')
   }
 
   findings(): Finding[] {
