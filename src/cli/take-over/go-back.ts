@@ -80,17 +80,17 @@ export async function goBack(
         const servers = await health.get().then(({ servers }) => servers, ignore)
         staysStopped = !(await checkAllStopped(session, record, servers)).isAlone
       }
+      const servers = getsState ? (await health.get()).servers : undefined
+      if (servers !== undefined) {
+        const cluster = await findCluster(record, await loadAgentConfig(launch, user, session.host), servers)
+        if (!isDryRun) await retire(session, cluster, servers)
+      }
     }
     if (isDryRun) {
       io.out(`${plan.unit} would return to Consul on ${plan.oldDir}. Nothing was changed.`)
       return 0
     }
     if (!isConsul) {
-      if (plan.isServer && data === 'empty') {
-        const { servers } = await health.get()
-        if (servers !== undefined)
-          await retire(session, record, await loadAgentConfig(launch, user, session.host), servers)
-      }
       // The wait for this server's turn may have been long.
       units = await noteRunningUnits(record)
       await writeRecord({ ...record, units })
@@ -187,17 +187,23 @@ async function checkAllStopped(
   return { isAlone: current !== undefined && others.length === 0 }
 }
 
-/** Takes the server out of the Raft configuration, so that it comes back as a new one, which has promised nothing. */
-async function retire(
-  session: Session,
-  record: TakeOverRecord,
-  config: RuntimeConfig,
-  servers: Servers,
-): Promise<void> {
+interface Cluster {
+  /** The server that has responded. */
+  source: string
+  addresses: string[]
+}
+
+/** @throws Error unless there is a cluster from which a server with empty data can get the state */
+async function findCluster(record: TakeOverRecord, config: RuntimeConfig, servers: Servers): Promise<Cluster> {
   const [source, addresses] = await findServers(record, servers)
   if (source === undefined || addresses === undefined) throw new Error('no server responds')
   if (config.bootstrap || addresses.every((address) => address === servers.self))
     throw new Error('with empty data this server would found a new cluster: use -data=old, or a snapshot')
+  return { source, addresses }
+}
+
+/** Takes the server out of the Raft configuration, so that it comes back as a new one, which has promised nothing. */
+async function retire(session: Session, { source, addresses }: Cluster, servers: Servers): Promise<void> {
   if (!addresses.includes(servers.self)) return
   if (source === servers.self && (await servers.problem().catch(messageOf)) === undefined)
     await awaitTurn(session, servers, addresses)

@@ -46,7 +46,7 @@ suite('go-back', { skip: systemdUnavailable() || NO_CONSUL_1_16, timeout: 600_00
     const { sh, run, succeeds, pid } = await openScene(t, LAYOUT, 'server', { peerCount: 0 })
     await succeeds(TAKE_OVER)
     const dryRun = `${GO_BACK} -data=empty -dry-run`
-    assert.match(await succeeds(dryRun), /^consul.service would return to Consul[^\n]*\nstatus 0$/)
+    assert.match((await run(dryRun)).output, /^Error migrating: [^\n]*would found a new cluster[^\n]*\nstatus 1$/)
 
     await sh(`${put('config', { Kind: 'file-system-certificate', Name: 'edge', Certificate: '/c', PrivateKey: '/k' })}
       ${put('kv/a?expire-after=1h', 1)}`)
@@ -57,7 +57,10 @@ suite('go-back', { skip: systemdUnavailable() || NO_CONSUL_1_16, timeout: 600_00
     assert.equal(await pid(), before)
 
     await sh(`kill -STOP ${before}`)
-    assert.match(await succeeds(dryRun), /Could not be checked:\n {2}the cluster's data: no Proconsul server responds/)
+    assert.match(
+      (await run(dryRun)).output,
+      /Could not be checked:\n {2}the cluster's data: no Proconsul server responds.*migrating: no server responds/s,
+    )
     await sh(`kill -CONT ${before}; ${until(`${LOCAL}/status/leader`, '8300')}`)
     // Consul's old data has none of this.
     assert.doesNotMatch(await succeeds(`${GO_BACK} -data=old`), /would|checked/)
