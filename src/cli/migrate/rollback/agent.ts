@@ -33,6 +33,7 @@ export async function checkAgent(
   if (role === undefined) return { findings: failures, isClient: false }
   const isClient = role === 'client'
   const hasProxies = await check(REGISTRATIONS, addServices(consul, uses, isClient, signal))
+  await check("this agent's DNS token", addDnsToken(consul, uses, signal))
   if (!isClient) {
     // A stale read needs no leader, and is not forwarded to a Consul server, which has dropped what it lacks.
     const saved = consul.snapshot.save({ stale: true, signal })
@@ -61,6 +62,12 @@ async function addServices(consul: Consul, uses: Uses, withPorts: boolean, signa
   return services.some(({ Kind }) => Kind)
 }
 
+async function addDnsToken(consul: Consul, uses: Uses, signal: AbortSignal): Promise<void> {
+  // This name needs no server.
+  const { Agent } = await consul.agent.explainDns('7f000001.addr', { relative: true, signal })
+  if (Agent.Token === 'dns') uses.addDnsToken()
+}
+
 /** For a client agent that configures proxies. */
 export async function addProxyEntries(consul: Consul, uses: Uses, signal: AbortSignal): Promise<void> {
   for (const kind of CONFIG_KINDS) {
@@ -77,13 +84,19 @@ const READ_ALL_POLICIES = [MANAGEMENT_POLICY_ID, READ_ONLY_POLICY_ID]
 
 /** Lists omit what the token may not read, and without a token they do not say so. */
 async function requireAllVisible(consul: Consul, signal: AbortSignal): Promise<void> {
-  const seesAll = await consul.acl.tokens.self({ stale: true, signal }).then(
-    ({ Policies }) => Policies?.some(({ ID = '' }) => READ_ALL_POLICIES.includes(ID)),
-    (error: unknown) => {
-      if (errorOfResponse(error)?.code === 'acl-disabled') return true
-      if (error instanceof ApiError && error.status === 403) return false
-      throw error
-    },
-  )
+  const seesAll = await readsAll(consul, signal).catch((error: unknown) => {
+    if (errorOfResponse(error)?.code === 'acl-disabled') return true
+    if (error instanceof ApiError && error.status === 403) return false
+    throw error
+  })
   if (!seesAll) throw new Error(`ACLs may hide some of them: ${NEEDS_MANAGEMENT}`)
+}
+
+async function readsAll({ acl }: Consul, signal: AbortSignal): Promise<boolean> {
+  const options = { stale: true, signal }
+  const isReadAll = ({ ID = '' }: { ID?: string }) => READ_ALL_POLICIES.includes(ID)
+  const { AccessorID, Policies, Roles } = await acl.tokens.self(options)
+  if (Policies?.some(isReadAll)) return true
+  if (!Roles?.length) return false
+  return (await acl.tokens.readExpanded(AccessorID, options)).ExpandedPolicies?.some(isReadAll) ?? false
 }
