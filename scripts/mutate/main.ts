@@ -107,7 +107,7 @@ function describe({ id, before, after }: Mutant): string {
 function report(results: Result[]): void {
   const survivors = results.filter(({ killer }) => killer === undefined)
   for (const { mutant, passed, untried } of survivors) {
-    const rest = untried.size > 0 ? `the budget left ${untried.size} files untried` : 'no other file reaches it'
+    const rest = untried.size > 0 ? `the budget left ${untried.size} files untried` : 'no other selected file does'
     console.log(`survived ${describe(mutant)}\n    passed ${passed.size} files that reach it; ${rest}`)
   }
   const undecided = survivors.filter(({ untried }) => untried.size > 0).length

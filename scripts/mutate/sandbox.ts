@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { attempt } from '../../src/base/attempt.ts'
 import { hasExited } from '../../src/host/process/platform/kill.ts'
 import { childTree } from '../../src/host/process/platform/process-tree.ts'
 import { tierOf } from '../test/tiers.ts'
@@ -97,6 +98,8 @@ export class Sandbox {
     })
     const [code] = await once(child, 'exit')
     clearTimeout(timer)
+    // A test that has crashed may have left agents behind in its process group.
+    attempt(() => process.kill(-child.pid!, 'SIGKILL'))
     child.stdout.destroy()
     const failure = isLate ? 'timed out' : 'failed'
     return { verdict: code === 0 ? 'passed' : failure, failedTest }
