@@ -1,13 +1,8 @@
 /** Runs a test file against mutants in a temporary copy of the checkout, which agents in child processes also load. */
-import { spawn } from 'node:child_process'
-import { once } from 'node:events'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { attempt } from '../../src/base/attempt.ts'
-import { hasExited } from '../../src/host/process/platform/kill.ts'
-import { childTree } from '../../src/host/process/platform/process-tree.ts'
-import { tierOf } from '../test/tiers.ts'
+import { runToFirstFailure, type Verdict } from '../test/first-failure.ts'
 import { instrument, type Mutant } from './mutants.ts'
 
 /** A test file, or one of its tests. */
@@ -16,25 +11,19 @@ export interface Target {
   name?: string
 }
 
-export interface Outcome {
-  verdict: 'passed' | 'failed' | 'timed out'
-  /** The name of the first test that has failed. */
-  failedTest: string | undefined
+export interface Outcome extends Verdict {
   reached: Mutant[]
   elapsedMs: number
 }
 
 /** Large folders that tests only read. The bundle in `.cache/command` is left out, so that agents run the source. */
 const LINKED = ['node_modules', 'dist/ui', '.cache/programs']
-/** How the reporter `spec` prints a failed test. */
-const FAILURE = /✖ (.*) \([\d.]+ms\)/
 
 export class Sandbox {
   readonly #folder = mkdtempSync(join(tmpdir(), 'mutate-'))
   readonly #copy = join(this.#folder, 'checkout')
   readonly #reachedPath = join(this.#folder, 'reached')
   readonly #nodeArgs: string[]
-  #kill = () => {}
 
   /** @param nodeArgs what precedes the test file on the command line of Node.js */
   constructor(root: string, files: string[], nodeArgs: string[]) {
@@ -67,41 +56,20 @@ export class Sandbox {
   }
 
   close(): void {
-    this.#kill()
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 3 })
   }
 
-  async #execute({ path, name }: Target, timeoutMs: number): Promise<Pick<Outcome, 'verdict' | 'failedTest'>> {
+  #execute({ path, name }: Target, timeoutMs: number): Promise<Verdict> {
     const { NODE_TEST_CONTEXT: _, ...inherited } = process.env
     // A killed test cannot remove its temporary files, so they go into the sandbox.
     const env = { ...inherited, TMPDIR: this.#folder, PROCONSUL_TEST_CACHE: join(this.#folder, 'compile-cache') }
     const filter = name === undefined ? [] : [`--name=^${name.replace(/\W/g, '.')}$`]
-    const child = spawn(process.execPath, [...this.#nodeArgs, path, ...filter], {
+    return runToFirstFailure({
+      path,
+      args: [...this.#nodeArgs, path, ...filter],
       cwd: this.#copy,
       env: { ...env, NODE_COMPILE_CACHE: env.PROCONSUL_TEST_CACHE },
-      stdio: ['ignore', 'pipe', 'ignore'],
-      detached: true,
+      timeoutMs,
     })
-    this.#kill = () => {
-      if (!hasExited(child)) childTree(child).signal('SIGKILL')
-    }
-    let isLate = false
-    let failedTest: string | undefined
-    const timer = setTimeout(() => {
-      isLate = true
-      this.#kill()
-    }, timeoutMs)
-    child.stdout.setEncoding('utf8').on('data', (text: string) => {
-      failedTest ??= FAILURE.exec(text)?.[1]
-      // System tests must finish, to remove their mounts and namespaces.
-      if (failedTest !== undefined && tierOf(path) !== 'system') this.#kill()
-    })
-    const [code] = await once(child, 'exit')
-    clearTimeout(timer)
-    // A test that has crashed may have left agents behind in its process group.
-    attempt(() => process.kill(-child.pid!, 'SIGKILL'))
-    child.stdout.destroy()
-    const failure = isLate ? 'timed out' : 'failed'
-    return { verdict: code === 0 ? 'passed' : failure, failedTest }
   }
 }

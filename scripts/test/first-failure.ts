@@ -1,6 +1,7 @@
 /** Runs one test file against a mutant, and stops it at its first failure. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
+import { attempt } from '../../src/base/attempt.ts'
 import { hasExited } from '../../src/host/process/platform/kill.ts'
 import { childTree } from '../../src/host/process/platform/process-tree.ts'
 import { tierOf } from './tiers.ts'
@@ -44,5 +45,8 @@ export async function runToFirstFailure({ path, args, cwd, env, timeoutMs }: Tes
   const [code] = await once(child, 'exit')
   clearTimeout(timer)
   process.off('exit', kill)
+  // A test that has crashed may have left agents behind in its process group.
+  attempt(() => process.kill(-child.pid!, 'SIGKILL'))
+  child.stdout.destroy()
   return { verdict: code === 0 ? 'passed' : isLate ? 'timed out' : 'failed', failedTest }
 }
