@@ -107,3 +107,12 @@ suite('ACL change feed', () => {
     assert.equal(timers.size, 0)
   })
 })
+
+test('a batch that outgrows the history is dropped for one reset, instead of being hashed', async () => {
+  const { feed, setPolicy, advance } = setup()
+  setPolicy()
+  const next = feed.watch(1)
+  for (let i = 0; i < 1100; i++) setPolicy()
+  await advance(0)
+  assert.deepEqual(await next, { Index: 2, Reset: true, Changed: [] })
+})

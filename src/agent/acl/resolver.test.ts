@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { silentLog } from '../../base/logging/log.ts'
-import { Registry } from '../../base/metrics/metrics.ts'
+import { NO_METRICS } from '../../base/metrics/metrics.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import { withScheduler } from '../../host/scheduler.ts'
@@ -41,6 +41,8 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
   const store = makeStore(memoryRows())
   let index = 0
   const requests: string[] = []
+  const durations: number[] = []
+  const metrics = { ...NO_METRICS, sample: () => ({ add: (ms: number) => durations.push(ms) }) }
   const deps = {
     config: {
       acl: { enabled: true, defaultPolicy: 'deny', downPolicy: 'extend-cache', tokenReplication, tokenTtl: 30_000 },
@@ -53,7 +55,7 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
       now: () => 1,
       date: () => 1,
       wake: () => () => {},
-      metrics: new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0),
+      metrics,
     }),
     tokens: { get: (kind: string) => (kind === 'agent_recovery' ? 'recovery' : '') },
     caller: {
@@ -68,6 +70,7 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
   const resolveToken = serverResolver({ ...deps, store, serverSecret: SERVER_SECRET })
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
   return {
+    durations,
     requests,
     store,
     resolveToken,
@@ -104,10 +107,11 @@ suite('server token resolver', () => {
   })
 
   test('without token replication, resolves through the primary and ignores leftover local tokens', async () => {
-    const { requests, write, accessorOf } = setup({ datacenter: 'second' })
+    const { durations, requests, write, accessorOf } = setup({ datacenter: 'second' })
     write('a')
     await assert.rejects(accessorOf('a'), { code: 'acl-not-found' })
     assert.deepEqual(requests, ['a'])
+    assert.equal(durations.length, 1, 'the lookup is timed')
   })
 
   test('in a secondary datacenter, applies restored policies to cached tokens', async () => {

@@ -49,6 +49,7 @@ suite('parseRules', () => {
     ['acl = ["read"]', /Invalid acl policy/],
     ['key "a" { policy = ["read"] }', /Invalid key policy/],
     ['{"key":{"a":"read"}}', /Invalid key policy: "" for "a"/],
+    ['key { a = [["read"]] }', /key must be a block/],
     ['key = "read"', /Failed to parse ACL rules: key must be a block/],
   ] as const) {
     test(`rejects ${rules}`, () => {

@@ -15,6 +15,7 @@ suite('bind name templates', () => {
     [`$$ is one$ before ${interpolation('empty')}$$`, '$ is one$ before $'],
     [`${interpolation('value.name')}-${interpolation(' value.port ')}`, 'web-80'],
     [interpolation('value.port + 1'), '81'],
+    [`${interpolation('1.5 + 1')} ${interpolation('1 + 1.5')} ${interpolation('3 / 2')}`, '2.5 2.5 1'],
     [interpolation('value.name == "web" ? "front" : "back"'), 'front'],
     [interpolation('value.port > 100 || !(1 == 2) && value.port != "80" ? 1.5 : 2'), '2'],
     [interpolation(`"a \\"${interpolation('value.name')}\\"\\n"`), 'a "web"\n'],

@@ -369,3 +369,11 @@ suite('a login', () => {
     await identify(token())
   })
 })
+
+test('a token of the wrong shape is refused with the reason', () => {
+  const methods = { headers: { 'X-Consul-Iam-Getentity-Method': ['POST', 'GET'] } }
+  assert.throws(() => read(token(methods, {}), DETAILS), /expected 1 item/)
+  for (const value of ['text', [1]])
+    assert.throws(() => read(token({ headers: { Accept: value } })), /"Accept" is not a list of strings/)
+  for (const json of ['"text"', '1', 'null', '[]']) assert.throws(() => read(json), /the token is not a JSON object/)
+})

@@ -319,6 +319,7 @@ test('with discovery, the expiry of a JWT may be a number in a string', async ()
   const expiringAt = async (exp: string) => login(await sign(key, { iss, exp }))
   await expiringAt(String(Math.floor(Date.now() / 1000) + 3600))
   await assert.rejects(expiringAt('1000'), /token is expired/)
+  await assert.rejects(expiringAt('0'), /Token Expiry: 0001-01-01 00:00:00/)
   for (const exp of ['', 'Infinity', '0x7fffffffff']) await assert.rejects(expiringAt(exp), /expected number value/)
 })
 

@@ -123,8 +123,11 @@ test('the record counts repeats, keeps the latest tokens, and forgets after an h
   assert.deepEqual(record.list(RETENTION_MS + lastAt), [])
 })
 
-test('the rule for the intentions of all services grants no access to the services', () => {
-  assert.doesNotMatch(ruleOf(needAfter('', 'intention', 'write', '*')), /policy += "write"/)
+test('the rule for the intentions of all services covers them all, and grants no write access to the services', () => {
+  const need = needAfter('', 'intention', 'write', '*')
+  const token = tokenWith(ruleOf(need))
+  assert.ok(need.hasRule && token.allowed('intention', 'write', '*') && token.allowed('intention', 'write', 'web'))
+  assert.ok(!token.allowed('service', 'write', 'web'))
 })
 
 test('a filtered result is blamed on the names that the token reads only in part', () => {
