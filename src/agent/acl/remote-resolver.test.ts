@@ -86,7 +86,7 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<LocalAcls>) {
   }
   const defaults = { downPolicy: 'extend-cache', defaultPolicy: 'deny' } as const
   const settings = { ...defaults, tokenTtl: TTL, policyTtl: TTL, roleTtl: TTL, ...acl }
-  const { resolve: find } = new RemoteResolver({
+  const { resolve: find, lookupTurns } = new RemoteResolver({
     acl: settings,
     datacenter: 'dc1',
     sourceDatacenter: 'dc1',
@@ -120,6 +120,7 @@ function setup(acl: Partial<AclConfig> = {}, known?: Partial<LocalAcls>) {
     alarms: timers,
     find: async (secret = SECRET): Promise<ResolvedToken> => find(secret),
     resolve: find,
+    lookupTurns,
     settle,
     async advance(ms: number) {
       now += ms
@@ -422,4 +423,29 @@ suite('remote token resolver, under a flood', () => {
     await settle()
     assert.deepEqual(unhandled, [])
   })
+})
+
+test('a local token of this datacenter resolves', async () => {
+  const { servers, find } = setup()
+  servers.token = { ...token(['reader']), Local: true }
+  assert.deepEqual(keyAccess(await find()), [true, false])
+})
+
+test('during an outage, an extended token is looked up again only after its TTL', async () => {
+  const { servers, find, advance, asked } = setup()
+  await find()
+  servers.failure = DOWN
+  await advance(TTL)
+  await find()
+  asked()
+  await advance(TTL - 1)
+  assert.deepEqual([keyAccess(await find()), asked()], [[true, false], []])
+})
+
+test('only the first request with a new token waits for a turn to look it up', async () => {
+  const { find, lookupTurns } = setup()
+  assert.notEqual(lookupTurns(SECRET), undefined)
+  const pending = find()
+  assert.equal(lookupTurns(SECRET), undefined)
+  await pending
 })

@@ -140,3 +140,8 @@ suite('server token resolver', () => {
     assert.deepEqual(requests, ['a'])
   })
 })
+
+test('lookups take turns only on a server that asks the primary', () => {
+  const takesTurns = (datacenter: string) => setup({ datacenter }).resolveToken.lookupTurns?.('new') !== undefined
+  assert.deepEqual(['first', 'second'].map(takesTurns), [false, true])
+})

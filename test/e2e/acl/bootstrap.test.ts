@@ -26,6 +26,12 @@ suite('ACL bootstrap', () => {
   const bootstrap = async (...args: string[]) =>
     run(['acl', 'bootstrap', ...args], { env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}` } })
 
+  test('refuses a secret that is no UUID', async () => {
+    const file = join(folder, 'weak')
+    writeFileSync(file, 'password')
+    assert.match((await bootstrap(file)).err, /uuid string is wrong length/)
+  })
+
   test('accepts a secret from a file with a BOM and CRLF', async () => {
     const file = join(folder, 'secret')
     writeFileSync(file, `\ufeff${SECRET}\r\n`)

@@ -40,6 +40,7 @@ async function logIn(method: ReturnType<typeof methodWith>, wrongCode?: string) 
   const flow = (await validators.get(method)).flow!
   const request = { redirect, state: `state-${++count}`, nonce: 'n', verifier: 'v'.repeat(43) }
   const url = await flow.begin(request)
+  assert.doesNotMatch(url, /=(&|$)/, 'some providers refuse an empty parameter')
   const { headers } = await fetch(url, { redirect: 'manual' })
   const code = wrongCode ?? new URL(headers.get('location')!).searchParams.get('code')!
   provider.requests.length = 0

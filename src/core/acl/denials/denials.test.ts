@@ -136,3 +136,8 @@ test('a filtered result is blamed on the names that the token reads only in part
   const blamed = (isFiltered: boolean) => needsOfEmptyResult(token, reads, isFiltered).map(({ resource }) => resource)
   assert.deepEqual([blamed(true), blamed(false)], [['node'], []])
 })
+
+test('the rule for reading one node or service is for that name alone', () => {
+  for (const resource of ['node', 'service'] as const)
+    assert.equal(needAfter('', resource, 'read', 'a').isPrefix, false)
+})
