@@ -12,6 +12,7 @@ import {
   statSync,
   symlinkSync,
 } from 'node:fs'
+import { open as openFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
@@ -98,6 +99,19 @@ suite('an event file', () => {
     await file.close()
     assert.equal(readFileSync(join(own, first!), 'utf8'), 'one\ntwo\nthree\n')
     assert.deepEqual(warnings, ['failed to rotate the audit file, so it keeps growing'])
+  })
+
+  test("another user's empty file, whose mode cannot be set, is reported and written to", async (t) => {
+    const path = join(mkdtempSync(join(folder, 'x-')), 'audit.json')
+    const file = await open(path)
+    await file.reopen()
+    const handle = await openFile(path)
+    t.mock.method(Object.getPrototypeOf(handle), 'chmod', () => Promise.reject(new Error('EPERM')))
+    await handle.close()
+    await write(file, 'event')
+    await file.close()
+    assert.deepEqual([readFileSync(path, 'utf8'), reports], ['event\n', []])
+    assert.deepEqual(warnings, ['failed to set the mode of the audit file'])
   })
 
   test('fails promptly at a path that cannot be created', { timeout: 10_000 }, () =>

@@ -117,8 +117,9 @@ class RotatingFile implements EventFile {
     const name = this.#rotates ? this.#rotated.pathAt(this.#nameOf(now)) : path
     const file = await open(name, constants.O_APPEND | constants.O_CREAT | constants.O_WRONLY, mode)
     const found = await file.stat()
-    // Apply the mode regardless of the umask.
-    if (this.#isRegular && found.size === 0) await file.chmod(mode)
+    // Apply the mode regardless of the umask. That fails if another user has created the file, as logrotate may.
+    if (this.#isRegular && found.size === 0)
+      await file.chmod(mode).catch(this.#warn('failed to set the mode of the audit file'))
     return { file, path: name, since: now, bytes: found.size }
   }
 
