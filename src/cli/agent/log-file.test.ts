@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process'
 import {
   closeSync,
   createReadStream,
+  existsSync,
   lstatSync,
   mkdirSync,
   mkdtempSync,
@@ -66,6 +67,19 @@ suite('log file', () => {
       [readFileSync(join(folder, 'a.log'), 'utf8'), warnings],
       ['three\n', ['failed to delete an old log file']],
     )
+  })
+
+  test('a full disk is reported once', { skip: !existsSync('/dev/full') }, async () => {
+    const warnings: string[] = []
+    const log = makeLog(
+      'agent',
+      ({ message }) => warnings.push(message),
+      () => 'warn',
+    )
+    const { file } = await open('full', { log }, '/dev')
+    for (const line of ['one', 'two', 'three']) file.write(line)
+    await file.close()
+    assert.deepEqual(warnings, ['failed to write to the log file, so lines are lost'])
   })
 
   test('uses the configured name and appends after a restart', async () => {

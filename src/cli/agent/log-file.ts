@@ -24,7 +24,7 @@ export interface LogFileOptions {
   maxFiles: number
   /** Wall-clock time in fractional milliseconds. */
   clock(): number
-  /** Receives the reports of a hung disk, a failed rotation and dropped lines. */
+  /** Receives the reports of a hung disk, a failed write or rotation, and dropped lines. */
   log: Log
   /** Called for each line that is dropped. */
   dropped?(): void
@@ -59,6 +59,7 @@ export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
   const active = logFilePath(path)
   const rotateMs = options.rotateMs > 0 ? options.rotateMs : DAY_MS
   const warn = rotationWarnings(log, active, clock)
+  const writeFailed = warn('failed to write to the log file, so lines are lost')
   let lastNanos = 0n
   let mustReopen = false
   let file = await openActive(active, clock)
@@ -97,7 +98,7 @@ export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
       let room = rotateBytes > file.bytes ? rotateBytes - file.bytes : Number.POSITIVE_INFINITY
       const start = from
       while (from < lines.length && room > 0) room -= lines[from++]!.length
-      file.bytes += await writeLines(file.handle.fd, lines.slice(start, from))
+      file.bytes += await writeLines(file.handle.fd, lines.slice(start, from), writeFailed)
     }
   }
 

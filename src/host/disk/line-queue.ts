@@ -144,15 +144,16 @@ export function queuedOutput(queue: LineQueue<Uint8Array>, resumed: (lines: numb
 }
 
 /**
- * Writes at the descriptor's position. An error, such as a full disk, discards the rest.
+ * Writes at the descriptor's position. An error, such as a full disk, discards the rest and goes to `failed`.
  * @returns the number of bytes written
  */
-export function writeLines(fd: number, lines: readonly Uint8Array[]): Promise<number> {
+export function writeLines(fd: number, lines: readonly Uint8Array[], failed?: (error: Error) => void): Promise<number> {
   const bytes = Buffer.concat(lines)
   return new Promise((resolve) => {
-    const next = (from: number): void => {
-      if (from === bytes.length) resolve(from)
-      else write(fd, bytes, from, (error, written) => (error === null ? next(from + written) : resolve(from)))
+    const next = (from: number, error?: Error): void => {
+      if (error !== undefined) failed?.(error)
+      if (error !== undefined || from === bytes.length) resolve(from)
+      else write(fd, bytes, from, (error, written) => (error === null ? next(from + written) : next(from, error)))
     }
     next(0)
   })
