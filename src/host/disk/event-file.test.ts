@@ -19,6 +19,7 @@ import { after, before, suite, test } from 'node:test'
 import { makeLog } from '../../base/logging/log.ts'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { openEventFile } from './event-file.ts'
+import { pruneRotated, rotatedNames } from './log-path.ts'
 
 suite('an event file', () => {
   let folder = ''
@@ -81,6 +82,12 @@ suite('an event file', () => {
     for (let n = 0; n < 6; n++) await write(file, 'event')
     await file.close()
     assert.deepEqual([readdirSync(own).length, warnings], [3, ['failed to delete an old audit file']])
+  })
+
+  test('the error for a file that cannot be deleted is that of the deletion', async () => {
+    const own = mkdtempSync(join(folder, 'x-'))
+    mkdirSync(join(own, 'audit-1000000000000000000.json'))
+    await assert.rejects(pruneRotated(rotatedNames(join(own, 'audit.json')), -1), { syscall: 'unlink' })
   })
 
   test('a failed rotation is reported once, and loses nothing', async () => {

@@ -1,11 +1,12 @@
 /** What the log file and the audit log need to know about their paths before they rotate. */
 
-import { lstat, readdir, readlink, realpath } from 'node:fs/promises'
+import { lstat, readdir, readlink, realpath, unlink } from 'node:fs/promises'
 import { basename, dirname, extname, join, resolve } from 'node:path'
+import { codeOf } from '../../base/errno.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { LogThrottle } from '../../base/logging/throttle.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { rm } from '../process/platform/files.ts'
+import { retryWhileInUse } from '../process/platform/files.ts'
 
 /** The limit of Linux. */
 const LINKS_MAX = 40
@@ -62,8 +63,11 @@ export async function pruneRotated(
   const rotated = (await readdir(names.folder)).filter(names.includes).sort()
   const old = rotated.map((name) => join(names.folder, name)).filter((path) => path !== inUse)
   const errors: unknown[] = []
+  // Not `rm`, which takes a file that it may not delete for a directory, and reports ENOTDIR.
   for (const path of maxFiles < 0 ? old : old.slice(0, -maxFiles))
-    await rm(path, { force: true }).catch((error: unknown) => errors.push(error))
+    await retryWhileInUse(() => unlink(path)).catch(
+      (error: unknown) => codeOf(error) === 'ENOENT' || errors.push(error),
+    )
   if (errors.length > 0) throw errors[0]
 }
 
