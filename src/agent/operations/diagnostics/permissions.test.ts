@@ -75,3 +75,18 @@ test('the denial of a heartbeat names its check only to a reader of that check',
     (await recentDenials({ denialsDeps } as never, tokenWith(rule('service', name, 'read'))))[0]!.CheckID
   assert.deepEqual([await shown('web'), await shown('db')], ['alive', ''])
 })
+
+test('a denial names a key to a writer of ACLs, but not to their reader', async () => {
+  const needs = [{ resource: 'key', access: 'write', name: 'payroll', hasRule: false }]
+  const row = { accessor: 'other', description: '', address: '', needs, checkId: '', firstAt: 0, lastAt: 0 }
+  const denialsDeps = {
+    config: { nodeName: 'n1' },
+    host: { ...host, date: () => 0 },
+    denials: { record: { list: () => [row] } },
+    local: { checks: () => [] },
+  }
+  const shown = async (policy: string) =>
+    JSON.stringify(await recentDenials({ denialsDeps } as never, tokenWith(`acl = "${policy}"`)))
+  assert.match(await shown('write'), /payroll/)
+  assert.doesNotMatch(await shown('read'), /payroll/)
+})

@@ -66,7 +66,8 @@ test("a shared service replaces the server's earlier one with its ID only if the
   const { api, send } = await agentWith()
   api.handle = makeHttpHandler(api.backend, { sharedNode: SHARED_NODE_DEFAULT })
   for (const ID of ['web', 'db']) {
-    const { status } = await send(WRITES_WEB, 'PUT agent/service/register', { ID, Name: 'web', Address: '10.0.0.1' })
+    const rules = WRITES_WEB + rule('service', 'db', 'read')
+    const { status } = await send(rules, 'PUT agent/service/register', { ID, Name: 'web', Address: '10.0.0.1' })
     assert.equal(status, 200)
   }
   const own = api.backend.self.services().map(({ service }) => service.ID)
@@ -78,4 +79,17 @@ test('only a token that may represent a service learns whether a connection to i
   const body = { Target: 'web', ClientCertURI: 'spiffe://a.consul/ns/default/dc/dc1/svc/db' }
   const { text } = await send(rule('service', 'web', 'read'), 'POST agent/connect/authorize', body)
   assert.match(text, /lacks permission 'service:write' on "web"/)
+})
+
+test("reading a service suffices neither for its certificate, nor for its proxy, nor for the servers' ID", async () => {
+  const { send } = await agentWith()
+  const proxy = { Name: 'web', Kind: 'connect-proxy', Port: 80, Proxy: { DestinationServiceName: 'db' } }
+  for (const [name, line, body] of [
+    ['db', 'GET agent/connect/ca/leaf/db', {}],
+    ['db', 'PUT agent/service/register', proxy],
+    ['consul', 'PUT agent/service/register', { ID: 'consul', Name: 'web' }],
+  ] as const) {
+    const { text } = await send(WRITES_WEB + rule('service', '*', 'read'), line, body)
+    assert.match(text, new RegExp(`lacks permission 'service:write' on "${name}"`))
+  }
 })
