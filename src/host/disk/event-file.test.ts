@@ -12,12 +12,14 @@ import {
   statSync,
   symlinkSync,
 } from 'node:fs'
+import { open as openFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { makeLog } from '../../base/logging/log.ts'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { openEventFile } from './event-file.ts'
+import { pruneRotated, rotatedNames } from './log-path.ts'
 
 suite('an event file', () => {
   let folder = ''
@@ -82,6 +84,12 @@ suite('an event file', () => {
     assert.deepEqual([readdirSync(own).length, warnings], [3, ['failed to delete an old audit file']])
   })
 
+  test('the error for a file that cannot be deleted is that of the deletion', async () => {
+    const own = mkdtempSync(join(folder, 'x-'))
+    mkdirSync(join(own, 'audit-1000000000000000000.json'))
+    await assert.rejects(pruneRotated(rotatedNames(join(own, 'audit.json')), -1), { syscall: 'unlink' })
+  })
+
   test('a failed rotation is reported once, and loses nothing', async () => {
     const own = mkdtempSync(join(folder, 'x-'))
     const file = await open(join(own, 'audit.json'), { rotateBytes: 1 })
@@ -98,6 +106,19 @@ suite('an event file', () => {
     await file.close()
     assert.equal(readFileSync(join(own, first!), 'utf8'), 'one\ntwo\nthree\n')
     assert.deepEqual(warnings, ['failed to rotate the audit file, so it keeps growing'])
+  })
+
+  test("another user's empty file, whose mode cannot be set, is reported and written to", async (t) => {
+    const path = join(mkdtempSync(join(folder, 'x-')), 'audit.json')
+    const file = await open(path)
+    await file.reopen()
+    const handle = await openFile(path)
+    t.mock.method(Object.getPrototypeOf(handle), 'chmod', () => Promise.reject(new Error('EPERM')))
+    await handle.close()
+    await write(file, 'event')
+    await file.close()
+    assert.deepEqual([readFileSync(path, 'utf8'), reports], ['event\n', []])
+    assert.deepEqual(warnings, ['failed to set the mode of the audit file'])
   })
 
   test('fails promptly at a path that cannot be created', { timeout: 10_000 }, () =>
