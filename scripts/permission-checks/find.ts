@@ -39,11 +39,12 @@ interface Module {
 
 const NOT_PRODUCT = /[./-](test|testing|suite|d)\.ts$|\/(testing|testdata)\/|^src\/sim\//
 const MAY_HAVE_CHECKS = /uthoriz|permit|\.allowed\(|denied/
+const DENIAL = /Error\(\s*'permission-denied'|^throw denied\(authorizer\b/
 /** A helper takes an authorizer, or has a name that says that it resolves one. */
 const AUTHORIZER_PARAMETER = /: Authorizer\b/
 const RESOLVING_NAME = /^(permit|authorize)/
 /** Such a function only wraps an authorizer, and the places are those that ask the result. */
-const AUTHORIZER_RESULT = /\): Authorizer\s*$/
+const AUTHORIZER_RESULT = /\): Authorizer\s*(=>\s*)?$/
 
 /** @returns the files that have checks, by their paths from the root */
 export function findChecks(root: string): Map<string, CheckedFile> {
@@ -101,8 +102,7 @@ function* nodesOf(node: AnyNode): Generator<AnyNode> {
 }
 
 function directKind({ code }: Module, node: AnyNode): Kind | undefined {
-  if (node.type === 'ThrowStatement' && /Error\(\s*'permission-denied'/.test(code.slice(node.start, node.end)))
-    return 'throw'
+  if (node.type === 'ThrowStatement' && DENIAL.test(code.slice(node.start, node.end))) return 'throw'
   const isQuestion =
     node.type === 'CallExpression' &&
     node.callee.type === 'MemberExpression' &&
@@ -142,10 +142,13 @@ function sharedHelpers(modules: readonly Module[]): Set<string> {
 }
 
 function helperName({ file, source }: Module, node: AnyNode): string | undefined {
-  if (node.type !== 'FunctionDeclaration' || node.id === null) return undefined
-  const signature = source.slice(node.start, node.body.start)
-  const isHelper = AUTHORIZER_PARAMETER.test(signature) || RESOLVING_NAME.test(node.id.name)
-  return isHelper && !AUTHORIZER_RESULT.test(signature) ? `${file}#${node.id.name}` : undefined
+  if (node.type !== 'FunctionDeclaration' && node.type !== 'VariableDeclarator') return undefined
+  const declared = node.type === 'VariableDeclarator' ? node.init : node
+  if (!node.id || (declared?.type !== 'FunctionDeclaration' && declared?.type !== 'ArrowFunctionExpression'))
+    return undefined
+  const signature = source.slice(node.start, declared.body.start)
+  const isHelper = AUTHORIZER_PARAMETER.test(signature) || RESOLVING_NAME.test(nameOf(node.id))
+  return isHelper && !AUTHORIZER_RESULT.test(signature) ? `${file}#${nameOf(node.id)}` : undefined
 }
 
 function checkAt({ file, source }: Module, kind: Kind, { start, end, loc }: AnyNode): PermissionCheck {
