@@ -449,3 +449,15 @@ test('only the first request with a new token waits for a turn to look it up', a
   assert.equal(lookupTurns(SECRET), undefined)
   await pending
 })
+
+test("the down policy's result ends after the TTL of tokens, so that a blocking query asks again", async () => {
+  const { servers, find, advance } = setup()
+  servers.failure = DOWN
+  let isRevoked = false
+  const resolved = await find()
+  resolved.onRevoke(() => (isRevoked = true))
+  await advance(TTL - 1)
+  assert.equal(isRevoked, false)
+  await advance(1)
+  assert.equal(isRevoked, true)
+})

@@ -8,7 +8,7 @@ import { makeLog } from '../../../base/logging/log.ts'
 import { seededRandom } from '../../../base/random.ts'
 import type { OutboundRequest, OutboundResponse } from '../../../host/host.ts'
 import { threadScheduler } from '../../../host/scheduler.ts'
-import { makeValidators } from './validators.ts'
+import { checkCredentials, makeValidators } from './validators.ts'
 
 interface Reply {
   status?: number
@@ -284,7 +284,7 @@ suite('the Kubernetes API', () => {
   const after = (status: number, seconds: string) => ({ status, headers: { 'retry-after': seconds } })
 
   test('is retried when it throttles', async () => {
-    assert.deepEqual(await loginAfter([after(429, '2'), { status: 429 }, after(503, '4')]), ['web', 5, 7000])
+    assert.deepEqual(await loginAfter([after(429, '2'), { status: 429 }, after(500, '4')]), ['web', 5, 7000])
   })
 
   test('is not retried forever, nor after other errors', async () => {
@@ -358,4 +358,13 @@ suite('an issuer without a scheme', () => {
   test('does not skip the nonce check', async () => {
     await assert.rejects(logIn('oidc', GOOGLE, { iss: 'accounts.google.com', nonce: 'other' }), /Provider login failed/)
   })
+})
+
+test('the check without requests refuses an invalid key or certificate of each kind of method', () => {
+  const methods = [
+    { Type: 'jwt', Config: { JWTValidationPubKeys: ['no key'] } },
+    { Type: 'jwt', Config: { JWKSURL: 'https://127.0.0.1/keys', JWKSCACert: 'no certificate' } },
+    { Type: 'kubernetes', Config: { Host: '127.0.0.1', CACert: 'no certificate', ServiceAccountJWT: 'no token' } },
+  ]
+  for (const method of methods) assert.throws(() => checkCredentials(method as never), /key|cert|JWT/i, method.Type)
 })

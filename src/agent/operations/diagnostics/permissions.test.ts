@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { rule, tokenWith } from '../../../../test/support/authorizers.ts'
 import { silentLog } from '../../../base/logging/log.ts'
 import { allowAll } from '../../../core/acl/authorizer.ts'
+import { WITHHELD } from '../../../model/acl/denials.ts'
 import { staticToken } from '../../acl/resolved-token.ts'
 import { type ConfigurationDeps, configurationComparer } from './configuration.ts'
 import { recentDenials } from './denials.ts'
@@ -89,4 +90,20 @@ test('a denial names a key to a writer of ACLs, but not to their reader', async 
     JSON.stringify(await recentDenials({ denialsDeps } as never, tokenWith(`acl = "${policy}"`)))
   assert.match(await shown('write'), /payroll/)
   assert.doesNotMatch(await shown('read'), /payroll/)
+})
+
+test("a token sees itself as the caller of its own denials, but not another's", async () => {
+  const fields = { description: '', address: '', needs: [], checkId: '', firstAt: 0, lastAt: 0 }
+  const list = () => ['own', 'other'].map((accessor) => ({ ...fields, accessor }))
+  const denialsDeps = {
+    config: {},
+    host: { ...host, date: () => 0 },
+    denials: { record: { list } },
+    local: { checks: () => [] },
+  }
+  const denials = await recentDenials({ denialsDeps } as never, tokenWith('', 'own'))
+  assert.deepEqual(
+    denials.map(({ Accessor }) => Accessor),
+    ['own', WITHHELD],
+  )
 })

@@ -123,6 +123,12 @@ test('the record counts repeats, keeps the latest tokens, and forgets after an h
   assert.deepEqual(record.list(RETENTION_MS + lastAt), [])
 })
 
+test('a denial that returns after an hour is counted anew', () => {
+  const record = new DenialRecord()
+  for (const at of [0, RETENTION_MS]) record.add(row({ firstAt: at, lastAt: at }))
+  assert.equal(record.list(RETENTION_MS + 1)[0]!.count, 1)
+})
+
 test('the rule for the intentions of all services covers them all, and grants no write access to the services', () => {
   const need = needAfter('', 'intention', 'write', '*')
   const token = tokenWith(ruleOf(need))

@@ -93,3 +93,16 @@ test("reading a service suffices neither for its certificate, nor for its proxy,
     assert.match(text, new RegExp(`lacks permission 'service:write' on "${name}"`))
   }
 })
+
+test('a registration is authorized again when it is applied, since another may have taken its ID meanwhile', async () => {
+  const { api, send } = await agentWith()
+  const { self } = api.backend
+  const { registerService } = self
+  self.registerService = async (registration, sidecar, recheck) => {
+    self.registerService = registerService
+    await send(ROOT, 'PUT agent/service/register', { ID: 'new', Name: 'db' })
+    return registerService(registration, recheck?.() ?? sidecar)
+  }
+  const { text } = await send(WRITES_WEB, 'PUT agent/service/register', { ID: 'new', Name: 'web' })
+  assert.match(text, /lacks permission 'service:write' on "db"/)
+})
