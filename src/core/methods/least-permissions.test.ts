@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { tokenWith } from '../../../test/support/authorizers.ts'
+import { rule, tokenWith } from '../../../test/support/authorizers.ts'
 import { anEntry } from '../../../test/support/cluster.ts'
 import { CHAIN_NAME_LENGTH_MAX, REPEATED_BYTES_MAX } from '../../base/limits/table.ts'
 import type { AclAuthMethod } from '../../model/acl/acl.ts'
@@ -23,7 +23,7 @@ import { treeHistoryMethods } from './kv/history.ts'
 import { keyListPolicyMethods } from './kv/kv.ts'
 import { kvPageMethods } from './kv/page.ts'
 import type { MethodTable, Write } from './table.ts'
-import { check, entry, permissionFixture } from './testing/permission-fixture.ts'
+import { check, entry, permissionFixture, service } from './testing/permission-fixture.ts'
 import { permissionRequests, type Request } from './testing/permission-requests.ts'
 
 const RECORDED = new URL('testdata/least-permissions.txt', import.meta.url)
@@ -142,4 +142,12 @@ test('rows that the token may not read do not count against the limit on the res
   const Ops = [{ ...NO_TXN_OP, KV: { Verb: 'delete' as const, DirEnt: anEntry({ Key: 'a' }) } }, ...Array(20).fill(get)]
   assert.throws(() => cluster.call('Txn.Apply', { Ops }), /too large/)
   assert.equal(cluster.call('Txn.Apply', { Ops }, tokenWithout(['node:read:alpha'])).Errors, null)
+})
+
+test('a denial names a stored service only to a token that may read it', () => {
+  const request = { Node: 'alpha', Address: '', SkipNodeUpdate: true, Service: service('new', { ID: 'web' }) }
+  const register = (web: string) => () =>
+    permissionFixture().cluster.call('Catalog.Register', request, tokenWith(rule('service', 'new', 'write') + web))
+  assert.throws(register(rule('service', 'web', 'read')), /lacks permission 'service:write' on "web"/)
+  assert.throws(register(''), /service ID "web" conflicts with an existing entry/)
 })
