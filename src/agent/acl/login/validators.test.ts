@@ -284,6 +284,7 @@ suite('the Kubernetes API', () => {
   const after = (status: number, seconds: string) => ({ status, headers: { 'retry-after': seconds } })
 
   test('is retried when it throttles', async () => {
+    assert.deepEqual(await loginAfter([after(429, '2'), { status: 429 }, after(503, '4')]), ['web', 5, 7000])
     assert.deepEqual(await loginAfter([after(429, '2'), { status: 429 }, after(500, '4')]), ['web', 5, 7000])
   })
 
