@@ -5,27 +5,18 @@
  */
 
 import { stop } from '../base/disposables.ts'
-import type { TokenBucket } from '../base/limits/token-bucket.ts'
-import { hasConsulServer } from '../core/gossip/older-server.ts'
-import { isServer } from '../core/gossip/pools.ts'
-import type { SerfMember } from '../core/gossip/roster.ts'
-import { serverInfo } from '../core/gossip/servers.ts'
-import type { Caller } from '../model/rpc.ts'
-import type { ResolveToken } from './acl/resolved-token.ts'
 import { clientResolver } from './acl/resolver.ts'
-import { revocableReads } from './acl/revocable-reads.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
 import { makeGate } from './dispatch/gate/gate.ts'
 import { reloadableLimit } from './dispatch/gate/rate-limit.ts'
 import { type AclChangeListener, watchAclChanges } from './dispatch/servers/acl-watcher.ts'
 import { clientDispatch } from './dispatch/servers/client.ts'
-import { type Router, runRouter } from './dispatch/servers/router.ts'
+import { runRouter } from './dispatch/servers/router.ts'
 import { supportedFeatures } from './dispatch/supported-features.ts'
 import { IdentifiedWrites } from './dispatch/writes/identified-writes.ts'
-import { openPools, type Pools } from './network/gossip/pools.ts'
+import { openPools } from './network/gossip/pools.ts'
 import { withGrpcMethods } from './network/rpc/grpc-calls.ts'
-import { makePeers } from './network/rpc/peers.ts'
-import { CLIENT_POOL, makePool, type Pool } from './network/rpc/pool.ts'
+import { CLIENT_POOL, makePool } from './network/rpc/pool.ts'
 import { withSharedReads } from './network/rpc/shared-reads.ts'
 import { withSharedWatches } from './network/rpc/shared-watches.ts'
 import { peersHost } from './network/tls/dial.ts'
@@ -33,10 +24,8 @@ import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts
 import { clientRestartRole } from './operations/restart/client-role.ts'
 import { openLastKnown } from './reads/last-known/open.ts'
 import { ownInstances } from './reads/own-instances.ts'
-import { HealthStreams } from './reads/views/health-streams.ts'
-import { Sources } from './reads/views/sources.ts'
+import { startSources } from './reads/views/start-sources.ts'
 import { Views } from './reads/views/views.ts'
-import { WatchedReads } from './reads/views/watched-reads.ts'
 import { openChecker } from './server/agentless/open-checker.ts'
 import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
@@ -146,55 +135,5 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
       rejectRequests()
       pool.stop()
     },
-  }
-}
-
-interface SourcesDeps {
-  host: NodeDeps['host']
-  pools: Pools
-  pool: Pick<Pool, 'call' | 'watchStream'>
-  router: Router
-  limit: TokenBucket
-  direct: Pick<Caller, 'call'>
-  resolveToken: ResolveToken
-}
-
-/**
- * The sources of results, and the path of blocking and cached reads: a stream, or else RPCs that end with their token.
- */
-function startSources({ config, carryOver, disposables }: NodeDeps, deps: SourcesDeps) {
-  const { host, pools, pool, router, direct, resolveToken } = deps
-  const { datacenter } = config
-  const log = host.log.named('client').named('streams')
-  const peers = config.streamingBackend ? disposables.adopt(makePeers(host), stop) : undefined
-  if (peers !== undefined) router.monitor.watch(peers)
-  const streams = peers && new HealthStreams({ host, datacenter, peers, pool, router, cluster: pools.cluster, log })
-  const serversEnforceAcls = ofServers(pools, (members) =>
-    members.some(({ tags, status }) => status !== 'left' && isServer(tags) && tags.acls !== '0'),
-  )
-  const sources = new Sources({ ...deps, datacenter, streams, serversEnforceAcls, carryOver })
-  const needed = ofServers(pools, (members) => config.acl.enabled && hasConsulServer(members))
-  const caller = revocableReads({ caller: direct, resolveToken, needed })
-  const watched = disposables.adopt(new WatchedReads({ host, config, caller, sources, log }), stop)
-  pools.onMember('lan', (event, member) => {
-    const server = serverInfo(member)
-    if (server === undefined) return
-    const gone = event !== 'join' && event !== 'update'
-    if (member.foreign !== undefined) streams?.onForeignServer()
-    streams?.onServerEvent(server, gone)
-    if (!gone) void router.contact.healed().then(() => watched.retry())
-  })
-  return { sources, watched }
-}
-
-/** Caches a fact about the servers until one's membership changes, since the LAN may have thousands of members. */
-function ofServers(pools: Pools, compute: (members: readonly SerfMember[]) => boolean): () => boolean {
-  let fact: boolean | undefined
-  pools.onMember('lan', (_, { tags }) => {
-    if (tags.role === 'consul') fact = undefined
-  })
-  return () => {
-    fact ??= compute(pools.lanMembers())
-    return fact
   }
 }

@@ -19,7 +19,11 @@ const RECEIVING = { method: 'events of subscriptions' }
 /** Consul rejects a subscription without a topic at once. For an unknown method it would log a warning. */
 const PROBE_REQUEST = frame(new Uint8Array())
 
-export type PeersHost = ServerDialer & Pick<Host, 'now' | 'wake' | 'scheduler' | 'paths'>
+export interface PeersHost extends ServerDialer, Pick<Host, 'now' | 'wake' | 'scheduler' | 'paths'> {
+  /** Replaces the client of node:http2, of which a process that simulates thousands of agents cannot afford so many. */
+  openHttp2?(conn: Conn): Http2Peer
+}
+
 type Server = Pick<ServerInfo, 'address' | 'proconsul'>
 
 /** All calls can be repeated, so `evict` closes the connection. */
@@ -157,7 +161,7 @@ class Connection implements Watched {
     const conn = await dialServer(host, parseHostPort(this.#server.address), 'consul/rpc-grpc', timeoutMs)
     if (this.#isAbandoned) return conn.destroy()
     this.#conn = new PacedConn(conn, host.scheduler, RECEIVING, () => this.watchdog.onHeard())
-    this.#peer = openHttp2(host, this.#conn)
+    this.#peer = host.openHttp2?.(this.#conn) ?? openHttp2(host, this.#conn)
     this.opened.resolve(this)
   }
 }
