@@ -1,9 +1,9 @@
 /**
- * Three durable servers with mutual TLS, gossip encryption and default deny, a real client agent, and the simulated
- * agents.
+ * Three durable servers with mutual TLS, gossip encryption and default deny, real client agents, and the simulated
+ * ones.
  */
 import { randomBytes } from 'node:crypto'
-import type { Disposables } from '../../src/base/disposables.ts'
+import { type Disposables, stop } from '../../src/base/disposables.ts'
 import { makeTestCa, type Pair, serverNames, writeAll } from '../../test/support/certificates.ts'
 import { freePorts, pickPorts } from '../../test/support/ports.ts'
 import { makeDataFolder, type Product } from '../table/agents.ts'
@@ -12,7 +12,8 @@ import type { Deadline } from './deadline.ts'
 import { Fleet } from './fleet.ts'
 import { inParallel } from './in-parallel.ts'
 import { MANAGEMENT_TOKEN, RealAgent } from './real-agent.ts'
-import type { ShardStatus } from './shard-messages.ts'
+import { RealClients, realClientAddress } from './real-clients.ts'
+import type { AgentKind, ShardStatus } from './shard-messages.ts'
 import {
   agentRules,
   agentToken,
@@ -43,6 +44,12 @@ export interface DatacenterOptions {
   shards?: number
   /** Writes the agents' instances in transactions beforehand, which is quicker than their own registrations. */
   isPreloaded?: boolean
+  /** Whose client agents are simulated; by default the product's own. */
+  agentKind?: AgentKind
+  /** The number of real client agents that watch services like the simulated ones. */
+  realClients?: number
+  /** The percentage of a core that each server gets during a storm. */
+  cpuQuota?: number
 }
 
 export class Datacenter {
@@ -51,14 +58,16 @@ export class Datacenter {
   /** Started by a scenario. */
   readonly client: RealAgent
   readonly fleet: Fleet
+  readonly realClients: RealClients
   #stage = FIRST_STAGE
   #policyId = ''
 
-  constructor(workload: Workload, servers: RealAgent[], client: RealAgent, fleet: Fleet) {
+  constructor(workload: Workload, servers: RealAgent[], client: RealAgent, fleet: Fleet, realClients: RealClients) {
     this.workload = workload
     this.servers = servers
     this.client = client
     this.fleet = fleet
+    this.realClients = realClients
   }
 
   get stage(): Stage {
@@ -83,7 +92,11 @@ export class Datacenter {
     return deadline.until('the agents', async () => {
       const status = await this.fleet.status()
       const { unsynced, wrongViews, wrongView = 'none', lastError = 'none' } = status
-      if (unsynced + wrongViews === 0) return status
+      if (unsynced + wrongViews === 0) {
+        const ofRealClients = this.realClients.wrongViews(this.#stage)
+        if (ofRealClients === 0) return status
+        throw new Error(`${ofRealClients} views of real client agents are wrong`)
+      }
       throw new Error(
         `${unsynced} are not in sync, ${wrongViews} views are wrong (${wrongView}); last error: ${lastError}`,
       )
@@ -92,7 +105,7 @@ export class Datacenter {
 
   /** Waits until each real agent that runs has all members, and counts exactly the vanished ones as failed. */
   async allMembersKnown(deadline: Deadline): Promise<void> {
-    const running = [...this.servers, this.client].filter(({ isRunning }) => isRunning)
+    const running = [...this.servers, this.client, ...this.realClients.agents].filter(({ isRunning }) => isRunning)
     const alive = running.length + this.workload.agents - (this.#stage.isThirdGone ? this.workload.lostAgents : 0)
     for (const agent of running) {
       await deadline.until(`the members of ${agent.name}`, async () => {
@@ -128,9 +141,11 @@ export class Datacenter {
 /** Resolves once the servers have the agents' tokens. No agent has joined yet. */
 export async function startDatacenter(
   disposables: Disposables,
-  { product, size, raftMultiplier, shards, isPreloaded = false }: DatacenterOptions,
+  options: DatacenterOptions,
   deadline: Deadline,
 ): Promise<Datacenter> {
+  const { product, size, raftMultiplier, shards, isPreloaded = false, realClients = 0, cpuQuota } = options
+  const isProconsul = product.name === 'Proconsul'
   const ca = await makeTestCa()
   const gossipKey = randomBytes(32).toString('base64')
   const serverPair = await ca.issue(serverNames())
@@ -151,30 +166,37 @@ export async function startDatacenter(
   const serverSettings = {
     bootstrap_expect: SERVERS,
     autopilot: { min_quorum: SERVERS, server_stabilization_time: '1s' },
+    ...(isProconsul && { proconsul: { agentless: { leases: true } } }),
     ...settingsOf(serverPair, { initial_management: MANAGEMENT_TOKEN, agent: MANAGEMENT_TOKEN }),
   }
   const servers = serverPorts.map((ports, n) => {
-    const options = { name: `server-${n + 1}`, server: true, ports, settings: serverSettings }
-    return new RealAgent(disposables, product, options)
+    const own = { name: `server-${n + 1}`, server: true, ports, settings: serverSettings }
+    return new RealAgent(disposables, product, { ...own, hasQuota: cpuQuota !== undefined })
   })
   for (const server of servers) server.start()
   const settings = settingsOf(clientPair, { agent: MANAGEMENT_TOKEN })
-  const client = new RealAgent(disposables, product, {
-    name: 'client',
-    server: false,
-    ports: await freePorts(),
-    settings,
-  })
+  const makeClient = async (name: string, own: object) =>
+    new RealAgent(disposables, product, { name, server: false, ports: await freePorts(), settings: own })
+  const client = await makeClient('client', settings)
   const shardSettings = {
     size,
     isPreloaded,
+    agentKind: options.agentKind ?? (isProconsul ? 'proconsul' : 'consul'),
+    hasLeases: isProconsul,
     servers: serverPorts.map(({ server, serfLan }) => ({ rpc: server, gossip: serfLan })),
     gossipPort: (await pickPorts(1))[0]!,
     gossipKey,
     tls: { cert: clientPair.cert, key: clientPair.key },
   }
   const fleet = await Fleet.start(disposables, shardSettings, shards)
-  const datacenter = new Datacenter(new Workload(size), servers, client, fleet)
+  const workload = new Workload(size)
+  const crowd = await Promise.all(
+    Array.from({ length: realClients }, (_, n) =>
+      makeClient(`real-${n + 1}`, { ...settings, bind_addr: realClientAddress(n) }),
+    ),
+  )
+  const watching = disposables.adopt(new RealClients(crowd, workload), stop)
+  const datacenter = new Datacenter(workload, servers, client, fleet, watching)
   await populate(datacenter, deadline)
   if (isPreloaded) await preload(datacenter, deadline)
   return datacenter

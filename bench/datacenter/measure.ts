@@ -57,7 +57,11 @@ async function runScenario(datacenter: Datacenter, scenario: Scenario, plan: Pla
     row.error ??= messageOf(error)
     return undefined
   }
+  const limitCpu = (percent: number | undefined) => {
+    for (const { quota } of datacenter.servers) quota?.set(percent)
+  }
   await meter.begin()
+  if (scenario.isStorm) limitCpu(plan.cpuQuota)
   row.latency = await scenario
     .run({
       datacenter,
@@ -65,12 +69,13 @@ async function runScenario(datacenter: Datacenter, scenario: Scenario, plan: Pla
       deadline: new Deadline(timeoutMs),
       meter,
       steadyMs,
-      isProconsul: product.name === 'Proconsul',
     })
     .catch(fail)
+  limitCpu(undefined)
   row.figures = await meter.end()
+  if (scenario.elections !== undefined) row.figures.losses = await meter.losses()
   if (scenario.isGradual) row.figures.strayViews = 0
-  for (const { name, crashLog } of [...datacenter.servers, datacenter.client]) {
+  for (const { name, crashLog } of [...datacenter.servers, datacenter.client, ...datacenter.realClients.agents]) {
     if (crashLog !== undefined) row.error = `${name} has exited: ${crashLog}`
   }
   if (scenario !== plan.scenarios.at(-1)) await scenario.after?.(datacenter, new Deadline(timeoutMs)).catch(fail)

@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import type { Profiler } from 'node:inspector'
 import { dirname } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { pauseStacks } from '../cost/profile.ts'
 import { summarize } from '../table/profile.ts'
 import { clockMs } from './clock.ts'
@@ -9,12 +10,21 @@ import { type Counts, countsOf } from './counts.ts'
 import type { Datacenter } from './datacenter.ts'
 import type { Pause } from './probe-hook.ts'
 import type { RealAgent } from './real-agent.ts'
+import { TTL_MS } from './workload.ts'
 
 export interface LongestPause {
   cpuMs: number
   /** The agent, and the request that was running. */
   where: string
   collectingShare: number
+}
+
+/** What agents have asked of the servers, and the least that would have done. */
+export interface RepeatedWork {
+  dials: number
+  neededConnections: number
+  subscriptions: number
+  neededViews: number
 }
 
 export interface Figures {
@@ -37,11 +47,16 @@ export interface Figures {
   /** Of the servers that run at the end; 0 for Consul. */
   fullCollections: number
   counts: Counts
+  /** Of Proconsul's real client agents in the crowd. */
+  realWork?: RepeatedWork
+  /** Of all agents, after a failure of servers. */
+  losses?: { sessions: number; leases: number }
   generatorCpuSeconds: number
   generatorMb: number
 }
 
 const MEMORY_SAMPLE_MS = 250
+const RENEWAL_MARGIN_MS = 1000
 
 export class Meter {
   readonly #datacenter: Datacenter
@@ -54,6 +69,7 @@ export class Meter {
   #peakMb = 0
   #strayViews = 0
   #fullCollections = 0
+  #realLossesBefore = 0
 
   /** @param profilePrefix if set, `PREFIX.AGENT.cpuprofile` and `.txt` are written for each agent */
   constructor(datacenter: Datacenter, isIdle: boolean, profilePrefix?: string) {
@@ -64,11 +80,14 @@ export class Meter {
   }
 
   async begin(): Promise<void> {
-    const { servers, client, fleet } = this.#datacenter
+    const { servers, client, fleet, realClients } = this.#datacenter
     const term = await this.#term()
     await this.#datacenter.enter({})
     await Promise.all([...servers, client].map((agent) => this.#watch(agent)))
-    const { missedProbes, counts } = await fleet.status()
+    const rpcPorts = servers.map(({ ports }) => ports.server)
+    await Promise.all(realClients.agents.map((agent) => agent.probe({ kind: 'start', isIdle: true, rpcPorts })))
+    this.#realLossesBefore = realClients.lostSessions
+    const { missedProbes, counts } = await fleet.command({ kind: 'begin-scenario' })
     this.#before = { atMs: clockMs(), cpuMs: this.#cpuMs(), generatorCpuMs: fleet.cpuMs(), term, missedProbes, counts }
     this.#sampler = setInterval(() => this.#sampleMemory(), MEMORY_SAMPLE_MS).unref()
   }
@@ -96,9 +115,19 @@ export class Meter {
       missedProbes: missedProbes - before.missedProbes,
       fullCollections: this.#fullCollections,
       counts: countsOf((name) => counts[name] - before.counts[name]),
+      realWork: await this.#realWork(),
       generatorCpuSeconds,
       generatorMb: fleet.residentMb(),
     }
+  }
+
+  /** Call after `end`. An application learns of a loss only when it renews, so this waits until all have. */
+  async losses(): Promise<Figures['losses']> {
+    const { fleet, realClients } = this.#datacenter
+    await sleep(TTL_MS / 2 + RENEWAL_MARGIN_MS)
+    const [{ counts }, before] = [await fleet.status(), this.#before.counts]
+    const sessions = counts.lostSessions - before.lostSessions + realClients.lostSessions - this.#realLossesBefore
+    return { sessions, leases: counts.lostLeases - before.lostLeases }
   }
 
   /** Names what happens from now on, for the report of a pause. */
@@ -137,6 +166,21 @@ export class Meter {
     const label = this.#labels.findLast(({ atMs }) => atMs <= (pause.fromMs + pause.toMs) / 2)
     const where = label ? `${agent.name}, ${label.text}` : agent.name
     this.#pauses[key] = { cpuMs: pause.cpuMs, where, collectingShare }
+  }
+
+  async #realWork(): Promise<RepeatedWork | undefined> {
+    const { realClients, workload } = this.#datacenter
+    const replies = await Promise.all(realClients.agents.map((agent) => agent.probe({ kind: 'stop' })))
+    if (replies[0] === undefined) return undefined
+    const work = { dials: 0, neededConnections: 0, subscriptions: 0, neededViews: 0 }
+    for (const [n, reply] of replies.entries()) {
+      const { dials = 0, subscriptions = 0 } = reply ?? {}
+      work.dials += dials
+      work.neededConnections += Math.min(dials, subscriptions > 0 ? 2 : 1)
+      work.subscriptions += subscriptions
+      work.neededViews += Math.min(subscriptions, workload.watchedBy(n).length)
+    }
+    return work
   }
 
   #sampleMemory(): void {

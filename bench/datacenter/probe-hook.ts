@@ -1,10 +1,12 @@
 /**
  * Preloaded into Proconsul's agents (products.ts). It records the main thread's longest pause, as the CPU time between
- * two firings of a timer, counts full garbage collections, and runs V8's profiler on request. The benchmark asks over
- * IPC.
+ * two firings of a timer, counts full garbage collections, dials and subscriptions, and runs V8's profiler on request.
+ * The benchmark asks over IPC.
  */
+import { subscribe } from 'node:diagnostics_channel'
 import { writeFileSync } from 'node:fs'
 import type { Session } from 'node:inspector/promises'
+import type { Socket } from 'node:net'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
 import { isMainThread } from 'node:worker_threads'
 
@@ -21,11 +23,14 @@ export interface ProbeReply {
   /** The part of that pause's elapsed time that garbage collections took. */
   collectingShare: number
   fullCollections: number
+  /** Counted from the first `start` with `rpcPorts` on. */
+  dials: number
+  subscriptions: number
 }
 
 /** `stop` writes the profile, if one was started. */
 export type ProbeCommand =
-  | { kind: 'start'; profiles: boolean; isIdle?: boolean }
+  | { kind: 'start'; profiles?: boolean; isIdle?: boolean; rpcPorts?: number[] }
   | { kind: 'stop'; profileFile?: string }
 
 /** A pause is overstated by up to this much. */
@@ -36,6 +41,8 @@ const NO_PAUSE: Pause = { fromMs: 0, toMs: 0, cpuMs: 0 }
 
 let longest = NO_PAUSE
 let fullCollections = 0
+let requests = { dials: 0, subscriptions: 0 }
+let isCounting = false
 /** The garbage collections since the previous command. */
 let collections: { atMs: number; ms: number }[] = []
 /** Unset until the event loop runs, so that loading the program is no pause. */
@@ -57,12 +64,27 @@ function tick(): void {
   last = now
 }
 
+function countRequests(rpcPorts: number[]): void {
+  isCounting = true
+  subscribe('net.client.socket', (message) => {
+    const { socket } = message as { socket: Socket }
+    socket.once('connect', () => {
+      // The TLS socket around it is announced too.
+      if (!('encrypted' in socket) && rpcPorts.includes(socket.remotePort ?? 0)) requests.dials += 1
+    })
+  })
+  subscribe('http2.client.stream.created', () => {
+    requests.subscriptions += 1
+  })
+}
+
 async function handle(command: ProbeCommand): Promise<ProbeReply> {
   tick()
   const { fromMs, toMs } = longest
   const inPause = collections.filter(({ atMs }) => atMs >= fromMs && atMs < toMs)
   const collectingShare = inPause.reduce((share, { ms }) => share + ms / (toMs - fromMs), 0)
-  const reply = { pause: longest, collectingShare, fullCollections }
+  const reply = { pause: longest, collectingShare, fullCollections, ...requests }
+  if (command.kind === 'start' && command.rpcPorts !== undefined && !isCounting) countRequests(command.rpcPorts)
   if (command.kind === 'start') tickEvery(command.isIdle ? IDLE_TICK_MS : TICK_MS)
   if (command.kind === 'start' && command.profiles) {
     session = new (await import('node:inspector/promises')).Session()
@@ -79,6 +101,7 @@ async function handle(command: ProbeCommand): Promise<ProbeReply> {
   tick()
   longest = NO_PAUSE
   fullCollections = 0
+  requests = { dials: 0, subscriptions: 0 }
   collections = []
   return reply
 }

@@ -9,6 +9,7 @@ import { Launched } from '../../test/support/launch.ts'
 import type { Ports } from '../../test/support/ports.ts'
 import { makeDataFolder, type Product } from '../table/agents.ts'
 import { treeCpuMs, treeResidentMb } from '../table/processes.ts'
+import { CpuQuota } from './cpu-quota.ts'
 import type { ProbeCommand, ProbeReply } from './probe-hook.ts'
 
 export const MANAGEMENT_TOKEN = '20000000-0000-4000-8000-000000000000'
@@ -21,18 +22,22 @@ export interface RealAgentOptions {
   ports: Ports
   /** Configuration keys. */
   settings: object
+  hasQuota?: boolean
 }
 
 export class RealAgent {
   readonly name: string
   readonly ports: Ports
+  readonly quota: CpuQuota | undefined
   readonly #product: Product
   readonly #args: string[]
   #launched: Launched | undefined
   /** Of its killed processes. */
   #earlierCpuMs = 0
 
-  constructor(disposables: Disposables, product: Product, { name, server, ports, settings }: RealAgentOptions) {
+  constructor(disposables: Disposables, product: Product, options: RealAgentOptions) {
+    const { name, server, ports, settings, hasQuota } = options
+    this.quota = hasQuota ? new CpuQuota(disposables, name) : undefined
     this.name = name
     this.ports = ports
     this.#product = product
@@ -66,6 +71,7 @@ export class RealAgent {
   start(): void {
     const channel = this.#product.profiled ? 'ipc' : undefined
     this.#launched = new Launched(this.#product.command, this.#args, { channel, outputCharsMax: OUTPUT_CHARS_MAX })
+    this.quota?.add(this.#launched.child.pid!)
   }
 
   async kill(): Promise<void> {
@@ -96,18 +102,22 @@ export class RealAgent {
     )
   }
 
-  /** Sends a request with the management token. */
+  /** Sends a request with the management token, unless the path has the parameter `token`. */
   async send(
     method: 'GET' | 'PUT',
     path: string,
     content?: object,
     timeoutMs = REQUEST_TIMEOUT_MS,
-  ): Promise<{ status: number; body: Buffer }> {
+  ): Promise<{ status: number; index: number; body: Buffer }> {
     const [headers, signal] = [{ 'X-Consul-Token': MANAGEMENT_TOKEN }, AbortSignal.timeout(timeoutMs)]
     const sent = request({ host: '127.0.0.1', port: this.ports.http, method, path, headers, signal })
     const [response] = (await once(sent.end(content && JSON.stringify(content)), 'response')) as [IncomingMessage]
     sent.on('error', () => {})
-    return { status: response.statusCode!, body: await buffer(response) }
+    return {
+      status: response.statusCode!,
+      index: Number(response.headers['x-consul-index']),
+      body: await buffer(response),
+    }
   }
 
   /** Like `send`, but throws unless the status is 200. @returns the decoded body */

@@ -10,6 +10,7 @@ import { CACHE } from '../load.ts'
 import type { Product } from '../table/agents.ts'
 import { positiveInteger } from '../table/options.ts'
 import { formatTable, type Table } from '../table/report.ts'
+import { QUOTA_PERCENT_MIN } from './cpu-quota.ts'
 import { measure, type Row } from './measure.ts'
 import { checkoutProduct, consulProduct } from './products.ts'
 import { comparisonTable, growthTable, LEGEND, notesOf, type Run, runTable } from './report.ts'
@@ -26,6 +27,9 @@ Measures three secured servers with simulated agents; also Consul 1.16.4, if REA
   --only A,B           scenarios to run, after their prerequisites (default: all)
   --preload            write the instances in transactions before the agents join, which shortens a large run
   --product NAME       proconsul or consul (default: both)
+  --patient            simulate Consul's client agents also against Proconsul, as during a migration
+  --real-agents N      real client agents in the crowd, each with three watches and a session (0)
+  --cpu-quota N        percent of a core for each server during a storm (no limit; at least ${QUOTA_PERCENT_MIN}); needs root
   --growth             also run at a tenth of the size, and print the ratios
   --raft-multiplier N  of both products (5, their default)
   --steady N           seconds of the steady state (60)
@@ -47,6 +51,9 @@ const { values } = parseArgs({
     only: { type: 'string' },
     preload: { type: 'boolean', default: false },
     product: { type: 'string' },
+    patient: { type: 'boolean', default: false },
+    'real-agents': { type: 'string' },
+    'cpu-quota': { type: 'string' },
     growth: { type: 'boolean', default: false },
     'raft-multiplier': { type: 'string', default: '5' },
     steady: { type: 'string', default: '60' },
@@ -79,6 +86,11 @@ function printProgress({ id, figures, error }: Row): void {
   console.error(`  ${id}: ${[cost, error].filter(Boolean).join('; ')}`)
 }
 
+function optionalInteger(name: 'real-agents' | 'cpu-quota'): number | undefined {
+  const value = values[name]
+  return value === undefined ? undefined : positiveInteger(name, value)
+}
+
 async function runOne(product: Product, agents: number): Promise<Run> {
   const size = { agents, watched: positiveInteger('watched', values.watched) }
   console.error(`${product.name}, ${agents} agents`)
@@ -86,6 +98,9 @@ async function runOne(product: Product, agents: number): Promise<Run> {
     product,
     size,
     isPreloaded: values.preload,
+    agentKind: values.patient ? 'consul' : undefined,
+    realClients: optionalInteger('real-agents'),
+    cpuQuota: optionalInteger('cpu-quota'),
     scenarios: selectScenarios(values.only?.split(',')),
     raftMultiplier: positiveInteger('raft-multiplier', values['raft-multiplier']),
     timeoutMs: values.timeout === undefined ? 120_000 + agents * 60 : positiveInteger('timeout', values.timeout) * 1000,

@@ -17,7 +17,6 @@ export interface Context {
   deadline: Deadline
   meter: Meter
   steadyMs: number
-  isProconsul: boolean
 }
 
 /** A time that the scenario measures besides its duration. */
@@ -47,6 +46,7 @@ export interface Scenario {
 
 const REMOVALS = 5
 const REMOVAL_TARGET_MS = 1000
+const FAILOVER_TARGET_MS = 10_000
 const WRITE_POLL_MS = 50
 const READS_IN_FLIGHT = 16
 const SUBSCRIBED = ['join', 'subscribe']
@@ -57,7 +57,6 @@ export const SCENARIOS: Scenario[] = [
   { id: 'subscribe', title: 'all subscribe at once', needs: ['join'], isStorm: true, run: subscribe },
   { id: 'client-join', title: 'a real client agent joins', needs: ['join'], run: joinClient },
   { id: 'steady', title: 'steady state', needs: SUBSCRIBED, isIdle: true, run: rest },
-  { id: 'probes', title: "steady state, the product's agents", needs: SUBSCRIBED, isIdle: true, run: restWithProbes },
   { id: 'removal', title: 'an instance is removed', needs: SUBSCRIBED, run: removeInstances },
   { id: 'deployment', title: 'a service that all watch is replaced', needs: SUBSCRIBED, isGradual: true, run: deploy },
   { id: 'policy', title: 'the policy of all tokens changes', needs: SUBSCRIBED, run: changePolicy },
@@ -86,10 +85,11 @@ export const SCENARIOS: Scenario[] = [
   { id: 'third', title: 'a third of the agents vanish', needs: SUBSCRIBED, isGradual: true, run: loseThird },
 ]
 
-/** @param only IDs; their prerequisites are added */
+/** @param only IDs; their prerequisites are added. `probes` is another name of `steady`. */
 export function selectScenarios(only: string[] | undefined): Scenario[] {
   if (only === undefined) return SCENARIOS
-  const wanted = only.flatMap((id) => {
+  const wanted = only.flatMap((name) => {
+    const id = name === 'probes' ? 'steady' : name
     const scenario = SCENARIOS.find((each) => each.id === id)
     if (scenario === undefined) throw new Error(`unknown scenario "${id}": see --help`)
     return [id, ...scenario.needs]
@@ -100,6 +100,7 @@ export function selectScenarios(only: string[] | undefined): Scenario[] {
 async function join({ datacenter, leader, deadline }: Context): Promise<undefined> {
   await datacenter.fleet.command({ kind: 'join' })
   await datacenter.converged(deadline)
+  for (const agent of datacenter.realClients.agents) agent.start()
   await datacenter.allMembersKnown(deadline)
   await inParallel(datacenter.workload.agents, READS_IN_FLIGHT, (agent) =>
     deadline.until(`the leader to register the member ${nodeName(agent)}`, async () => {
@@ -110,6 +111,7 @@ async function join({ datacenter, leader, deadline }: Context): Promise<undefine
 }
 
 async function subscribe({ datacenter, deadline }: Context): Promise<undefined> {
+  datacenter.realClients.startApplications()
   await datacenter.fleet.command({ kind: 'subscribe' })
   await datacenter.converged(deadline)
 }
@@ -122,12 +124,6 @@ async function joinClient({ datacenter, deadline, meter }: Context): Promise<und
 
 function rest({ steadyMs }: Context): Promise<undefined> {
   return sleep(steadyMs, undefined)
-}
-
-/** Otherwise the simulated agents are Consul's, which do not probe their servers. */
-async function restWithProbes(context: Context): Promise<undefined> {
-  if (context.isProconsul) await context.datacenter.fleet.command({ kind: 'probe', durationMs: context.steadyMs })
-  return rest(context)
 }
 
 /** Adds or removes one instance of the shared service. @returns the time from the write until the last view had it */
@@ -179,17 +175,17 @@ function reading(readsOf: (workload: Workload) => Read[], through: 'leader' | 'c
 }
 
 /** Waits for a write, and then for a change to reach every view, which shows that all agents have reconnected. */
-async function recover(context: Context, through: RealAgent, sinceMs: number): Promise<Latency> {
+async function recover(context: Context, through: RealAgent, sinceMs: number, targetMs?: number): Promise<Latency> {
   await context.deadline.until('a write', () => through.api('PUT', '/v1/kv/written', {}), WRITE_POLL_MS)
   const ms = clockMs() - sinceMs
   await toggleMarker(context, through)
-  return { what: 'to the next write', ms }
+  return { what: 'to the next write', ms, targetMs }
 }
 
 async function killLeader(context: Context): Promise<Latency> {
   const { datacenter, leader, meter } = context
   await meter.kill(leader)
-  return recover(context, datacenter.servers.find((server) => server !== leader)!, clockMs())
+  return recover(context, datacenter.servers.find((server) => server !== leader)!, clockMs(), FAILOVER_TARGET_MS)
 }
 
 async function restartAll(context: Context): Promise<Latency> {

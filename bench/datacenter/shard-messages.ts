@@ -2,6 +2,8 @@
 import type { Counts } from './counts.ts'
 import type { Size, Stage } from './workload.ts'
 
+export type AgentKind = 'proconsul' | 'consul'
+
 export interface ServerPorts {
   rpc: number
   gossip: number
@@ -11,6 +13,10 @@ export interface ShardSettings {
   size: Size
   /** The catalog has the instances already, and the agents behave as if they had run for a long time. */
   isPreloaded: boolean
+  /** Whose client agents are simulated. */
+  agentKind: AgentKind
+  /** The servers are Proconsul's, which have leases. */
+  hasLeases: boolean
   /** This process runs the agents whose index modulo `shards` is `shard`. */
   shard: number
   shards: number
@@ -60,7 +66,7 @@ export type ShardCommand =
   | { kind: 'configure'; settings: ShardSettings }
   | { kind: 'join' }
   | { kind: 'subscribe' }
-  | { kind: 'probe'; durationMs: number }
+  | { kind: 'begin-scenario' }
   | { kind: 'stage'; stage: Stage }
   | { kind: 'status' }
   | { kind: 'members'; members: Member[] }

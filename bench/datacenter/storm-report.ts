@@ -1,11 +1,13 @@
 /** Separates the work of each storm from the servers' background work and from the generator's, per agent. */
 import type { Table } from '../table/report.ts'
-import { BACKGROUND_COUNTS, type Count, OWN_COUNTS } from './counts.ts'
-import type { Figures } from './meter.ts'
+import { BACKGROUND_COUNTS, type Count, type Counts, OWN_COUNTS, SLOW_HANDSHAKE_MS } from './counts.ts'
+import type { Figures, RepeatedWork } from './meter.ts'
 import { marked, type Run, scenarioOf, titleOf } from './report.ts'
 
 /** By how much a storm's work per agent may grow with the datacenter. */
 const GROWTH_MAX = 1.3
+/** How often an agent may ask for the same connection or view. */
+const REPETITIONS_MAX = 1.3
 /** The scenario that has only background work. */
 const BACKGROUND = 'steady'
 const OWN = Object.keys(OWN_COUNTS) as Count[]
@@ -51,7 +53,33 @@ export function stormTables(run: Run): Table[] {
   return [
     [[`${titleOf(run)}: per agent`, ...Object.values(OWN_COUNTS), ...cpu], ...own],
     [['background work meanwhile, in all', ...Object.values(BACKGROUND_COUNTS), 'full collections'], ...background],
+    repetitionTable(run),
   ]
+}
+
+function repetitionTable(run: Run): Table {
+  const ratio = (asked: number, needed: number) =>
+    needed === 0 ? '' : marked((asked / needed).toFixed(2), asked / needed > REPETITIONS_MAX)
+  const ratios = (work: RepeatedWork | undefined) =>
+    work ? [ratio(work.dials, work.neededConnections), ratio(work.subscriptions, work.neededViews)] : ['', '']
+  const lost = (count: number | undefined) => (count === undefined ? '' : marked(String(count), count > 0))
+  const lines = measured(run).map(({ title, figures: { counts, realWork, losses } }) => [
+    title,
+    String(counts.slowHandshakes),
+    ...ratios(repeatedWork(counts)),
+    ...ratios(realWork),
+    lost(losses?.sessions),
+    lost(losses?.leases),
+  ])
+  const asked = ['dials per connection', 'subscriptions per view', 'real agents: dials', 'subscriptions']
+  const slow = `handshakes over ${SLOW_HANDSHAKE_MS / 1000} s`
+  return [[`repeated work (≤ ${REPETITIONS_MAX})`, slow, ...asked, 'lost sessions', 'lost leases'], ...lines]
+}
+
+/** A blocking query in place of a subscription counts as one. */
+export function repeatedWork(counts: Counts): RepeatedWork {
+  const { rpcDials, streamDials, neededConnections, subscriptions, fallbackReads, neededViews } = counts
+  return { dials: rpcDials + streamDials, neededConnections, subscriptions: subscriptions + fallbackReads, neededViews }
 }
 
 export function stormGrowthTable(large: Run, small: Run): Table {

@@ -40,7 +40,12 @@ const UPSTREAMS = 2
 /** The service's own check, and its node's `serfHealth`. */
 const CHECKS = 2
 
+/** One agent in so many has a session and a lease. It is a multiple of three, so that none of those vanishes. */
+const AGENTS_PER_HOLDER = 48
+export const TTL_MS = 15_000
+
 const NODE_PREFIX = 'node-'
+const LEASE_NODE_PREFIX = 'lease-'
 const INSTANCE_PREFIX = 'instance-'
 const SERVICE_PREFIX = 'svc-'
 
@@ -52,6 +57,8 @@ export const nodeAddress = (agent: number) =>
 export const instanceId = (number: number) => INSTANCE_PREFIX + number
 export const instanceNumber = (id: string) => Number(id.slice(INSTANCE_PREFIX.length))
 export const serviceName = (service: number) => SERVICE_PREFIX + service
+export const leaseNode = (agent: number) => LEASE_NODE_PREFIX + agent
+export const isHolder = (agent: number) => agent % AGENTS_PER_HOLDER === 0
 export const isOfLostThird = (agent: number) => agent % 3 === 2
 
 /** @returns undefined for a real agent */
@@ -61,7 +68,11 @@ export function agentIndex(name: string): number | undefined {
 
 /** The policy that every agent's token has besides its node identity. */
 export function agentRules({ isHidden }: Stage): string {
-  const rules = `service_prefix "${SERVICE_PREFIX}" { policy = "write" }\nnode_prefix "" { policy = "read" }\n`
+  const rules = `service_prefix "${SERVICE_PREFIX}" { policy = "write" }
+node_prefix "" { policy = "read" }
+node_prefix "${LEASE_NODE_PREFIX}" { policy = "write" }
+session_prefix "" { policy = "write" }
+`
   return isHidden ? `${rules}node "${HIDDEN_NODE}" { policy = "deny" }\n` : rules
 }
 

@@ -6,8 +6,8 @@ import type { RegisterRequest } from '../../../src/model/catalog/catalog.ts'
 import { NO_CHECK } from '../../../src/model/catalog/health.ts'
 import { NO_SERVICE } from '../../../src/model/catalog/service.ts'
 import { agentToken, type Instance, instanceId, nodeAddress, nodeId, nodeName } from '../workload.ts'
+import type { Client } from './client.ts'
 import { CONSUL_VERSION } from './member-table.ts'
-import type { RpcClient } from './rpc-client.ts'
 import { jitter, logScale } from './timing.ts'
 
 const FULL_SYNC_MS = 60_000
@@ -20,7 +20,7 @@ export interface AntiEntropyDeps {
   agent: number
   /** The datacenter's size. */
   agents: number
-  rpc: RpcClient
+  rpc: Pick<Client, 'call'>
   /** The part of the first interval between full syncs that is still to come. */
   firstShare: number
   onError(error: unknown): void

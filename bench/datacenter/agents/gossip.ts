@@ -2,9 +2,11 @@
  * The gossip of all agents of a generator process, as the real agents see it. Simulated agents send each other nothing:
  * they share a table, and take turns to send what a real agent would receive from the whole pool.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { LAN } from '../../../src/core/gossip/config.ts'
 import { originCoordinate } from '../../../src/core/gossip/coordinate.ts'
 import type { Ack, PacketMessage, StreamMessage } from '../../../src/core/gossip/messages.ts'
+import type { MemberEventKind, SerfMember } from '../../../src/core/gossip/roster.ts'
 import { suspicionMinMs } from '../../../src/core/gossip/suspicion.ts'
 import { encodeMessage } from '../../../src/wire/gossip/gossip.ts'
 import { encodeSerf, gossipCodec } from '../../../src/wire/gossip/serf.ts'
@@ -12,7 +14,7 @@ import { type Member, type ShardSettings, STATE } from '../shard-messages.ts'
 import { agentIndex, nodeName } from '../workload.ts'
 import { BroadcastQueue } from './broadcast-queue.ts'
 import { GossipEndpoint, type GossipHandler, type Peer } from './gossip-endpoint.ts'
-import { claimOf, JOIN_TIME, MemberTable, memberOf, simulatedMember } from './member-table.ts'
+import { claimOf, JOIN_TIME, MemberTable, memberOf, serfMemberOf, simulatedMember } from './member-table.ts'
 import { jitter, logScale, repeat } from './timing.ts'
 
 /** These join through a server. The others join through another client agent, so the servers hear of them by gossip. */
@@ -28,12 +30,14 @@ export interface GossipDeps {
   settings: ShardSettings
   /** Passes changed members to the other shards. */
   share(members: Member[]): void
-  /** A failed server is alive again. */
-  onServerUp(): void
+  onServerEvent(event: MemberEventKind, server: SerfMember): void
 }
 
 export class Gossip implements GossipHandler {
   missedProbes = 0
+  /** By name. */
+  readonly #servers = new Map<string, SerfMember>()
+  readonly #serversKnown = Promise.withResolvers<void>()
   readonly #deps: GossipDeps
   readonly #key: Uint8Array
   readonly #table = new MemberTable()
@@ -58,6 +62,15 @@ export class Gossip implements GossipHandler {
         for (const member of this.#reachable()) await this.#pushPull(this.#anyEndpoint(), member)
       },
     )
+  }
+
+  /** Resolves once all servers are known. */
+  get serversKnown(): Promise<void> {
+    return this.#serversKnown.promise
+  }
+
+  servers(): SerfMember[] {
+    return [...this.#servers.values()]
   }
 
   async join(agent: number): Promise<void> {
@@ -133,10 +146,17 @@ export class Gossip implements GossipHandler {
   }
 
   #merge(member: Member): boolean {
-    const wasDead = this.#table.real.get(member.name)?.state === STATE.dead
     if (!this.#table.merge(member)) return false
-    if (wasDead && member.state === STATE.alive && member.name.startsWith('server')) this.#deps.onServerUp()
+    if (member.name.startsWith('server')) this.#onServer(serfMemberOf(member))
     return true
+  }
+
+  #onServer(server: SerfMember): void {
+    const known = this.#servers.get(server.name)
+    this.#servers.set(server.name, server)
+    if (this.#servers.size === this.#deps.settings.servers.length) this.#serversKnown.resolve()
+    if (known?.status !== server.status) this.#deps.onServerEvent(server.status === 'alive' ? 'join' : 'failed', server)
+    else if (!isDeepStrictEqual(known.tags, server.tags)) this.#deps.onServerEvent('update', server)
   }
 
   #broadcast(member: Member): void {

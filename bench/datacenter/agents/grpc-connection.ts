@@ -2,7 +2,7 @@
  * A minimal HTTP/2 client for server-streaming gRPC calls. A session of `node:http2` would cost more than the server's
  * side.
  */
-import type { TLSSocket } from 'node:tls'
+import type { Conn } from '../../../src/host/host.ts'
 import { frame, GRPC } from '../../../src/wire/grpc/frames.ts'
 import {
   DEFAULT_WINDOW_BYTES,
@@ -18,7 +18,8 @@ import { counted } from '../counts.ts'
 
 export interface CallHandler {
   message(bytes: Buffer): void
-  end(status: number): void
+  /** @param trailers undefined if the call was aborted */
+  end(status: number, trailers?: Record<string, string>): void
 }
 
 interface Call {
@@ -33,6 +34,8 @@ interface Call {
 const WINDOW_BYTES = 1 << 20
 const KEEPALIVE_MS = 30_000
 const MESSAGE_PREFIX_BYTES = 5
+/** HTTP/2's error code. */
+const CANCEL = 8
 const EMPTY: Buffer = Buffer.alloc(0)
 
 const windowUpdate = (stream: number, bytes: number) => http2Frame(FRAME.windowUpdate, 0, stream, numbers([4, bytes]))
@@ -41,7 +44,9 @@ const joined = (rest: Buffer, chunk: Buffer) => (rest.length === 0 ? chunk : Buf
 const restOf = (bytes: Buffer, at: number) => (at === bytes.length ? EMPTY : bytes.subarray(at))
 
 export class GrpcConnection {
-  readonly #socket: TLSSocket
+  /** Whether the server has sent its settings. */
+  hasSettings = false
+  readonly #conn: Conn
   readonly #calls = new Map<number, Call>()
   readonly #hpack = new HpackDecoder()
   readonly #window = { unacknowledged: 0 }
@@ -49,28 +54,41 @@ export class GrpcConnection {
   #nextStream = 1
   #isRetired = false
   #isIdle = false
+  #isClosed = false
 
-  constructor(socket: TLSSocket) {
-    this.#socket = socket
+  constructor(conn: Conn) {
+    this.#conn = conn
     const settings = http2Frame(FRAME.settings, 0, 0, numbers([2, SETTING.initialWindowSize], [4, WINDOW_BYTES]))
-    socket.write(Buffer.concat([PREFACE, settings, windowUpdate(0, WINDOW_BYTES - DEFAULT_WINDOW_BYTES)]))
+    conn.write(Buffer.concat([PREFACE, settings, windowUpdate(0, WINDOW_BYTES - DEFAULT_WINDOW_BYTES)]))
     const keepalive = setInterval(() => {
       if (this.#isIdle) this.ping()
       this.#isIdle = !this.#isIdle
     }, KEEPALIVE_MS)
-    socket.on('data', (chunk: Buffer) => this.#receive(chunk))
-    socket.on('close', () => {
-      clearInterval(keepalive)
-      for (const stream of this.#calls.keys()) this.#end(stream, GRPC.unavailable)
+    conn.open({
+      data: (chunk) => this.#receive(chunk as Buffer),
+      end: () => this.close(),
+      close: () => {
+        this.#isClosed = true
+        clearInterval(keepalive)
+        for (const stream of this.#calls.keys()) this.#end(stream, GRPC.unavailable)
+      },
     })
   }
 
   get isOpen(): boolean {
-    return !this.#socket.destroyed && !this.#isRetired
+    return !this.#isClosed && !this.#isRetired
   }
 
-  call(path: string, request: Uint8Array, handler: CallHandler): void {
-    if (!this.isOpen) return handler.end(GRPC.unavailable)
+  get calls(): number {
+    return this.#calls.size
+  }
+
+  /** @returns a function that cancels the call */
+  call(path: string, request: Uint8Array, handler: CallHandler): () => void {
+    if (!this.isOpen) {
+      handler.end(GRPC.unavailable)
+      return () => {}
+    }
     const stream = this.#nextStream
     this.#nextStream += 2
     this.#calls.set(stream, { handler, rest: EMPTY, unacknowledged: 0 })
@@ -83,13 +101,16 @@ export class GrpcConnection {
       header('te', 'trailers'),
     ])
     const body = http2Frame(FRAME.data, FLAG.endStream, stream, frame(request))
-    this.#socket.write(Buffer.concat([http2Frame(FRAME.headers, FLAG.endHeaders, stream, headers), body]))
+    this.#conn.write(Buffer.concat([http2Frame(FRAME.headers, FLAG.endHeaders, stream, headers), body]))
+    return () => {
+      if (this.#calls.delete(stream)) this.#conn.write(http2Frame(FRAME.rstStream, 0, stream, numbers([4, CANCEL])))
+    }
   }
 
   ping(): void {
-    if (this.#socket.destroyed) return
+    if (this.#isClosed) return
     counted.probes += 1
-    this.#socket.write(http2Frame(FRAME.ping, 0, 0, new Uint8Array(8)))
+    this.#conn.write(http2Frame(FRAME.ping, 0, 0, new Uint8Array(8)))
   }
 
   /** Closes the connection once its calls have ended. */
@@ -99,7 +120,8 @@ export class GrpcConnection {
   }
 
   close(): void {
-    this.#socket.destroy()
+    this.#isClosed = true
+    this.#conn.destroy()
   }
 
   #receive(chunk: Buffer): void {
@@ -118,12 +140,13 @@ export class GrpcConnection {
   #onFrame(type: number, flags: number, stream: number, payload: Buffer): void {
     if (type === FRAME.data) this.#onData(stream, payload)
     else if (type === FRAME.headers) {
-      const status = this.#hpack.decode(payload).find(({ name }) => name === 'grpc-status')
-      if (flags & FLAG.endStream) this.#end(stream, Number(status?.value ?? GRPC.unknown))
+      const fields = Object.fromEntries(this.#hpack.decode(payload).map(({ name, value }) => [name, value]))
+      if (flags & FLAG.endStream) this.#end(stream, Number(fields['grpc-status'] ?? GRPC.unknown), fields)
     } else if (type === FRAME.rstStream) this.#end(stream, GRPC.unavailable)
     else if (type === FRAME.goaway) this.retire()
     else if ((type === FRAME.ping || type === FRAME.settings) && (flags & FLAG.ack) === 0) {
-      this.#socket.write(http2Frame(type, FLAG.ack, 0, type === FRAME.ping ? payload : EMPTY))
+      this.hasSettings = true
+      this.#conn.write(http2Frame(type, FLAG.ack, 0, type === FRAME.ping ? payload : EMPTY))
     }
   }
 
@@ -137,7 +160,7 @@ export class GrpcConnection {
     let at = 0
     while (at + MESSAGE_PREFIX_BYTES <= bytes.length) {
       const end = at + MESSAGE_PREFIX_BYTES + bytes.readUInt32BE(at + 1)
-      if (end > bytes.length) break
+      if (end > bytes.length || !this.#calls.has(stream)) break
       call.handler.message(bytes.subarray(at + MESSAGE_PREFIX_BYTES, end))
       at = end
     }
@@ -147,14 +170,14 @@ export class GrpcConnection {
   #acknowledge(stream: number, window: { unacknowledged: number }, bytes: number): void {
     window.unacknowledged += bytes
     if (window.unacknowledged < WINDOW_BYTES / 4) return
-    this.#socket.write(windowUpdate(stream, window.unacknowledged))
+    this.#conn.write(windowUpdate(stream, window.unacknowledged))
     window.unacknowledged = 0
   }
 
-  #end(stream: number, status: number): void {
+  #end(stream: number, status: number, trailers?: Record<string, string>): void {
     const call = this.#calls.get(stream)
     this.#calls.delete(stream)
-    call?.handler.end(status)
+    call?.handler.end(status, trailers)
     if (this.#isRetired) this.retire()
   }
 }

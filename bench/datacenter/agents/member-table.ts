@@ -1,6 +1,7 @@
 /** The one membership table of all agents of a generator process. Real agents have one each, at quadratic cost. */
 import type { NodeState, PacketMessage, PushPull } from '../../../src/core/gossip/messages.ts'
-import { encodeSerf, encodeTags } from '../../../src/wire/gossip/serf.ts'
+import type { SerfMember } from '../../../src/core/gossip/roster.ts'
+import { decodeTags, encodeSerf, encodeTags } from '../../../src/wire/gossip/serf.ts'
 import { type Member, STATE } from '../shard-messages.ts'
 import { agentIndex, nodeAddress, nodeId, nodeName } from '../workload.ts'
 
@@ -27,13 +28,18 @@ export function memberOf({ Name, Addr, Port, Incarnation, State, Meta, Vsn }: No
   return { name: Name, address: Addr, port: Port, incarnation: Incarnation, state: State, meta: Meta, versions: Vsn }
 }
 
+export function serfMemberOf({ name, address, port, state, meta, versions }: Member): SerfMember {
+  const status = state < STATE.dead ? 'alive' : 'failed'
+  return { name, addr: address, port, tags: decodeTags(meta), status, vsn: versions ?? VERSIONS }
+}
+
 function nodeStateOf({ name, address, port, incarnation, state, meta, versions }: Member): NodeState {
   return { Name: name, Addr: address, Port: port, Incarnation: incarnation, State: state, Meta: meta, Vsn: versions }
 }
 
 export class MemberTable {
   readonly #all = new Map<string, Member>()
-  /** The servers and the real client agent. */
+  /** The servers and the real client agents. */
   readonly real = new Map<string, Member>()
 
   get size(): number {

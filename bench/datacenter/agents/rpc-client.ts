@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
 import { type MethodCodec, methodCodec } from '../../../src/wire/rpc/methods.ts'
-import { type Count, counted } from '../counts.ts'
+import { countCall } from '../counts.ts'
 import { RpcConnection, ServerError } from './rpc-connection.ts'
 import type { ServerList } from './server-list.ts'
 import { jitter } from './timing.ts'
@@ -14,11 +14,6 @@ const HOLD_TIMEOUT_MS = 7000
 const RETRY_WAIT_MS = HOLD_TIMEOUT_MS / 16
 /** The protocol has only the text of an error. */
 const RETRYABLE = /No cluster leader|rate limit exceeded/
-
-function countOf(method: Method): Count {
-  if (method.startsWith('Status.')) return 'probes'
-  return method === 'Coordinate.Update' ? 'coordinateCalls' : 'antiEntropyCalls'
-}
 
 export class RpcClient {
   readonly #servers: ServerList
@@ -36,7 +31,7 @@ export class RpcClient {
       const port = this.#servers.first
       try {
         const connection = await this.#connection()
-        counted[countOf(method)] += 1
+        countCall(method)
         return codec.reply.read(await connection.call(method, (w) => codec.args.write(w, args)))
       } catch (error) {
         this.#servers.failed(port)
@@ -65,7 +60,6 @@ export class RpcClient {
     if (this.#isStopped) throw new Error('the agent has stopped')
     if (this.#current === used) {
       this.#retire()
-      counted.rpcDials += 1
       const dialing = this.#servers.dial(MULTIPLEXED_BYTE).then((socket) => new RpcConnection(socket))
       this.#current = { port: this.#servers.first, connection: dialing }
     }

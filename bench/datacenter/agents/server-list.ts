@@ -1,6 +1,7 @@
 /** An agent's order of servers, and its TLS connections to them. It uses the first server until that fails. */
 import { connect } from 'node:net'
 import { connect as connectTls, type SecureContext, type TLSSocket } from 'node:tls'
+import type { DialCounter } from '../counts.ts'
 import { jitter } from './timing.ts'
 
 const TLS_BYTE = 3
@@ -27,11 +28,13 @@ export class ServerList {
   readonly #ports: number[]
   readonly #localAddress: string
   readonly #secureContext: SecureContext
+  readonly #counter: DialCounter
 
-  constructor(ports: number[], localAddress: string, secureContext: SecureContext) {
+  constructor(ports: number[], localAddress: string, secureContext: SecureContext, counter: DialCounter) {
     this.#ports = [...ports]
     this.#localAddress = localAddress
     this.#secureContext = secureContext
+    this.#counter = counter
     this.shuffle()
   }
 
@@ -56,12 +59,17 @@ export class ServerList {
   async dial(protocol: number): Promise<TLSSocket> {
     const port = this.first
     await dialTurn()
-    return new Promise((resolve, reject) => {
+    const dialing = new Promise<TLSSocket>((resolve, reject) => {
       const socket = connect({ host: '127.0.0.1', port, localAddress: this.#localAddress, noDelay: true })
       socket.on('error', reject)
       socket.once('close', () => reject(new Error('connection closed during the TLS handshake')))
       socket.write(Uint8Array.of(TLS_BYTE), (error) => {
         if (error) return
+        const onEnd = this.#counter.onConnected()
+        dialing.then(
+          () => onEnd(true),
+          () => onEnd(false),
+        )
         const secured = connectTls({
           socket,
           secureContext: this.#secureContext,
@@ -75,5 +83,6 @@ export class ServerList {
         })
       })
     })
+    return dialing
   }
 }

@@ -1,10 +1,10 @@
 /** A generator process. It runs its share of the simulated agents, as the benchmark commands (fleet.ts). */
-import { createSecureContext } from 'node:tls'
 import { messageOf } from '../../../src/base/message-of.ts'
-import { counted } from '../counts.ts'
+import { beginScenario, counted } from '../counts.ts'
 import type { ShardCommand, ShardMessage, ShardSettings, ShardStatus } from '../shard-messages.ts'
 import { FIRST_STAGE, isOfLostThird, type Stage, Workload } from '../workload.ts'
-import { type AgentDeps, SimulatedAgent } from './agent.ts'
+import { SimulatedAgent } from './agent.ts'
+import { type MakeClient, prepareClients } from './clients.ts'
 import { Gossip } from './gossip.ts'
 import type { View } from './view.ts'
 import { ViewChecker } from './view-checker.ts'
@@ -18,7 +18,8 @@ const send = (message: ShardMessage) => process.send!(message)
 
 class Shard {
   readonly gossip: Gossip
-  readonly #deps: AgentDeps
+  readonly #settings: ShardSettings
+  readonly #makeClient: MakeClient
   readonly #workload: Workload
   readonly #checker: ViewChecker
   /** The indexes of the agents that have not started. */
@@ -28,41 +29,33 @@ class Shard {
   #starting = 0
   #lastError: string | undefined
 
-  constructor(settings: ShardSettings) {
-    const { size, shard, shards, tls } = settings
+  constructor(settings: ShardSettings, makeClient: MakeClient) {
+    const { size, shard, shards } = settings
     this.#workload = new Workload(size)
     this.#checker = new ViewChecker(this.#workload, FIRST_STAGE)
     this.#waiting = Array.from({ length: size.agents }, (_, n) => n).filter((n) => n % shards === shard)
-    this.#deps = {
-      settings,
-      // The key exchange of Consul's Go. Without a CA, no time is spent on the server's certificate.
-      secureContext: createSecureContext({ ca: [], ecdhCurve: 'X25519', ...tls }),
-      onUpdate: (view) => this.#checker.onUpdate(view),
-      onError: (error) => {
-        this.#lastError = messageOf(error)
-      },
-    }
+    this.#settings = settings
+    this.#makeClient = makeClient
     this.gossip = new Gossip({
       settings,
       share: (members) => send({ kind: 'members', members }),
-      onServerUp: () => {
-        for (const { antiEntropy } of this.#agents) antiEntropy.onServerUp()
+      onServerEvent: (event, server) => {
+        for (const { client, antiEntropy } of this.#agents) {
+          client.onServerEvent?.(event, server)
+          if (event === 'join') antiEntropy.onServerUp()
+        }
       },
     })
   }
 
   join(): void {
-    for (let n = 0; n < STARTING_MAX / this.#deps.settings.shards; n++) void this.#startAgents()
+    for (let n = 0; n < STARTING_MAX / this.#settings.shards; n++) void this.#startAgents()
   }
 
   subscribe(): void {
-    for (const { index, subscriptions } of this.#agents) {
-      for (const service of this.#workload.watchedBy(index)) subscriptions.add(service)
+    for (const { index, client } of this.#agents) {
+      for (const service of this.#workload.watchedBy(index)) client.watch(service)
     }
-  }
-
-  probe(durationMs: number): void {
-    for (const agent of this.#agents) agent.probe(durationMs)
   }
 
   enter(stage: Stage): void {
@@ -85,9 +78,9 @@ class Shard {
   status(): ShardStatus {
     let unsynced = this.#waiting.length + this.#starting
     const wrong: View[] = []
-    for (const { antiEntropy, subscriptions } of this.#agents) {
+    for (const { antiEntropy, client } of this.#agents) {
       if (!antiEntropy.isSynced) unsynced += 1
-      for (const view of subscriptions.views) if (!this.#checker.isRight(view)) wrong.push(view)
+      for (const view of client.views) if (!this.#checker.isRight(view)) wrong.push(view)
     }
     const { strays, changedAtMs } = this.#checker
     const { missedProbes } = this.gossip
@@ -107,22 +100,32 @@ class Shard {
     for (let index = this.#waiting.shift(); index !== undefined; index = this.#waiting.shift()) {
       this.#starting += 1
       await this.gossip.join(index)
+      await this.gossip.serversKnown
       this.#starting -= 1
-      const agent = new SimulatedAgent(index, this.#deps)
+      const deps = { agent: index, onUpdate: this.#onUpdate, onError: this.#onError }
+      const client = this.#makeClient(deps, () => this.gossip.servers())
+      const agent = new SimulatedAgent(index, client, this.#settings, this.#onError)
       this.#agents.push(agent)
       await agent.antiEntropy.set(this.#workload.instancesOn(index, this.#stage))
+      agent.startRenewals()
     }
+  }
+
+  readonly #onUpdate = (view: View): void => this.#checker.onUpdate(view)
+
+  readonly #onError = (error: unknown): void => {
+    this.#lastError = messageOf(error)
   }
 }
 
 let shard: Shard
 process.on('disconnect', () => process.exit())
-process.on('message', (command: ShardCommand) => {
+process.on('message', async (command: ShardCommand) => {
   if (command.kind === 'members') return shard.gossip.adopt(command.members)
-  if (command.kind === 'configure') shard = new Shard(command.settings)
+  if (command.kind === 'configure') shard = new Shard(command.settings, await prepareClients(command.settings))
   else if (command.kind === 'join') shard.join()
   else if (command.kind === 'subscribe') shard.subscribe()
-  else if (command.kind === 'probe') shard.probe(command.durationMs)
+  else if (command.kind === 'begin-scenario') beginScenario()
   else if (command.kind === 'stage') shard.enter(command.stage)
   send({ kind: 'status', status: shard.status() })
 })

@@ -2,11 +2,12 @@
  * Keeps an agent's views subscribed over one gRPC connection, with the backoff and the failover of Consul's client
  * agent.
  */
+import { makeConn } from '../../../src/host/net/stream.ts'
 import { SERVICE_HEALTH } from '../../../src/model/catalog/subscribe.ts'
 import { GRPC } from '../../../src/wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeRequest } from '../../../src/wire/grpc/subscribe.ts'
 import { encode } from '../../../src/wire/protobuf/protobuf.ts'
-import { counted } from '../counts.ts'
+import { counted, countNeed } from '../counts.ts'
 import { GrpcConnection } from './grpc-connection.ts'
 import type { ServerList } from './server-list.ts'
 import { jitter } from './timing.ts'
@@ -51,10 +52,6 @@ export class Subscriptions {
     void this.#follow(view, 0)
   }
 
-  ping(): void {
-    this.#current?.connection?.ping()
-  }
-
   stop(): void {
     this.#isStopped = true
     for (const connection of this.#connections.values()) connection.close()
@@ -94,6 +91,7 @@ export class Subscriptions {
       onUpdate(view)
     }
     counted.subscriptions += 1
+    countNeed('neededViews', view)
     connection.call(SUBSCRIBE_PATH, request, { message, end })
   }
 
@@ -102,16 +100,14 @@ export class Subscriptions {
     const used = this.#current
     if (used?.port === servers.first && used.connection?.isOpen !== false) return used
     void used?.dialing.then((connection) => connection?.retire())
-    counted.streamDials += 1
     const dialed: Dialed = {
       port: servers.first,
       dialing: servers.dial(GRPC_BYTE).then(
         (socket) => {
-          dialed.connection = new GrpcConnection(socket)
+          dialed.connection = new GrpcConnection(makeConn(socket))
           return dialed.connection
         },
         () => {
-          counted.failedStreamDials += 1
           if (this.#current === dialed) this.#current = undefined
           return undefined
         },

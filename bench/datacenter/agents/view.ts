@@ -1,4 +1,5 @@
 /** An agent's view of a service's health. It decodes only what its checksum needs: instance IDs and check statuses. */
+import type { CheckServiceNode } from '../../../src/model/catalog/health-methods.ts'
 import { DEREGISTER } from '../../../src/model/catalog/subscribe.ts'
 import { Reader } from '../../../src/wire/protobuf/reader.ts'
 import { counted } from '../counts.ts'
@@ -24,6 +25,18 @@ export class View {
     this.service = service
   }
 
+  /** The result of a blocking query. */
+  static of(service: string, index: number, instances: readonly CheckServiceNode[]): View {
+    const view = new View(service)
+    for (const { Service, Checks } of instances) {
+      const failing = Checks?.filter(({ Status }) => Status !== 'passing').length ?? 0
+      view.#sum += instanceChecksum(instanceNumber(Service.ID), Checks?.length ?? 0, failing)
+    }
+    view.index = index
+    view.#hasSnapshot = true
+    return view
+  }
+
   get checksum(): number | undefined {
     return this.#hasSnapshot ? this.#sum : undefined
   }
@@ -40,9 +53,11 @@ export class View {
     this.#hasSnapshot = false
   }
 
-  apply(event: Uint8Array): void {
+  /** @returns the event's index */
+  apply(event: Uint8Array): number {
     const index = this.#readEvent(new Reader(event))
     if (this.#hasSnapshot) this.index = index
+    return index
   }
 
   /** @returns its index */
