@@ -48,7 +48,7 @@ export interface DatacenterOptions {
   agentKind?: AgentKind
   /** The number of real client agents that watch services like the simulated ones. */
   realClients?: number
-  /** The percentage of a core that each server gets during a storm. */
+  /** The percentage of a core that each server gets while it recovers from a failure. */
   cpuQuota?: number
 }
 

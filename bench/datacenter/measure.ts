@@ -61,7 +61,7 @@ async function runScenario(datacenter: Datacenter, scenario: Scenario, plan: Pla
     for (const { quota } of datacenter.servers) quota?.set(percent)
   }
   await meter.begin()
-  if (scenario.isStorm) limitCpu(plan.cpuQuota)
+  if (scenario.elections !== undefined) limitCpu(plan.cpuQuota)
   row.latency = await scenario
     .run({
       datacenter,

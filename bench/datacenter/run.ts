@@ -29,7 +29,7 @@ Measures three secured servers with simulated agents; also Consul 1.16.4, if REA
   --product NAME       proconsul or consul (default: both)
   --patient            simulate Consul's client agents also against Proconsul, as during a migration
   --real-agents N      real client agents in the crowd, each with three watches and a session (0)
-  --cpu-quota N        percent of a core for each server during a storm (no limit; at least ${QUOTA_PERCENT_MIN}); needs root
+  --cpu-quota N        percent of a core for each server after a failure (no limit; at least ${QUOTA_PERCENT_MIN}); needs root
   --growth             also run at a tenth of the size, and print the ratios
   --raft-multiplier N  of both products (5, their default)
   --steady N           seconds of the steady state (60)
