@@ -1,4 +1,5 @@
 /** A generator process. It runs its share of the simulated agents, as the benchmark commands (fleet.ts). */
+import { setImmediate as nextTick } from 'node:timers/promises'
 import { messageOf } from '../../../src/base/message-of.ts'
 import { beginScenario, counted } from '../counts.ts'
 import type { ShardCommand, ShardMessage, ShardSettings, ShardStatus } from '../shard-messages.ts'
@@ -11,6 +12,8 @@ import { ViewChecker } from './view-checker.ts'
 
 /** Agents of all shards that register their instances at the same time. */
 const STARTING_MAX = 256
+/** Real agents have a CPU each. If all of a process began at once, their deadlines would pass before it got to them. */
+const SUBSCRIBERS_PER_TICK = 4
 /** The time between two hosts of a rolling deployment. */
 const ROLLOUT_STEP_MS = 50
 
@@ -52,8 +55,9 @@ class Shard {
     for (let n = 0; n < STARTING_MAX / this.#settings.shards; n++) void this.#startAgents()
   }
 
-  subscribe(): void {
-    for (const { index, client } of this.#agents) {
+  async subscribe(): Promise<void> {
+    for (const [n, { index, client }] of this.#agents.entries()) {
+      if (n % SUBSCRIBERS_PER_TICK === 0) await nextTick()
       for (const service of this.#workload.watchedBy(index)) client.watch(service)
     }
   }
@@ -124,7 +128,7 @@ process.on('message', async (command: ShardCommand) => {
   if (command.kind === 'members') return shard.gossip.adopt(command.members)
   if (command.kind === 'configure') shard = new Shard(command.settings, await prepareClients(command.settings))
   else if (command.kind === 'join') shard.join()
-  else if (command.kind === 'subscribe') shard.subscribe()
+  else if (command.kind === 'subscribe') await shard.subscribe()
   else if (command.kind === 'begin-scenario') beginScenario()
   else if (command.kind === 'stage') shard.enter(command.stage)
   send({ kind: 'status', status: shard.status() })
