@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { NODE_LOOP, Scheduler, SLICE_MS } from './scheduler.ts'
+import { CATCH_UP_MS_MAX, LAG_MS_MAX, NODE_LOOP, Scheduler, SLICE_MS } from './scheduler.ts'
 
 /** The real event loop with a clock that only `work` advances. Records the work of each tick. */
 function setUp() {
@@ -148,4 +148,19 @@ test('a flush that throws loses no other', () => {
   assert.throws(queue.shift()!, /broken/)
   for (const run of queue) run()
   assert.equal(flushes, 1)
+})
+
+test('tasks that have waited through a long tick run for as long again, and their lanes take turns', async () => {
+  for (const [inputMs, expected] of [
+    [LAG_MS_MAX, 'aaaa'],
+    [32, 'aaaabbbb'.repeat(3).concat('aaaa')],
+    [1_000, 'aaaabbbb'.repeat(Math.floor(CATCH_UP_MS_MAX / SLICE_MS / 2))],
+  ] as const) {
+    const { scheduler, steps, work, ticks } = setUp()
+    const running = [scheduler.run(steps('a', 40)), scheduler.run(steps('b', 40), undefined, 'watches')]
+    work('input', inputMs)
+    await Promise.all(running)
+    assert.equal(ticks()[1], expected)
+    assert.equal(ticks()[2]!.length, SLICE_MS)
+  }
 })

@@ -2,6 +2,10 @@
  * Shares the event loop among all work that may be too long for one tick: large requests, woken queries, streams.
  * However many tasks wait, together they run for one time slice per tick, so Raft, gossip and new input never wait for
  * longer. Raft's apply loop does not queue here: it has a slice of its own in every tick.
+ *
+ * The events of thousands of sockets make a tick long, and cannot be sliced. One slice would then be a small share of the
+ * thread, and clients that wait for a task would fill the rest with pings and new connections. So tasks that have waited
+ * long run for as long again.
  */
 
 import type { OnException } from '../base/containment.ts'
@@ -21,6 +25,8 @@ export const SLICE_MS: Millis = 4
 const BACKGROUND_SLICE_MS_MIN: Millis = 0.25
 /** Requests that wait less than this to be read are a batch, not a backlog. */
 export const LAG_MS_MAX: Millis = 25
+/** The longest that the slices of one tick take together. */
+export const CATCH_UP_MS_MAX: Millis = 50
 /** Ends a slice where the clock stands still, as in simulations. */
 const SLICE_STEPS = 4096
 
@@ -69,6 +75,9 @@ export class Scheduler {
   /** The end of the current slice; undefined if none has begun. */
   #endsAt: Instant | undefined
   #steps = 0
+  #scheduledAt: Instant = 0
+  /** Until when one slice follows another in this tick. */
+  #catchesUpUntil: Instant = 0
   /** When the input of the running task arrived; outside tasks, the start of the slice. */
   #since: Instant = 0
   /** Since when the background lane has waited for its turn; undefined during that. */
@@ -82,6 +91,11 @@ export class Scheduler {
 
   get hasTasks(): boolean {
     return this.#lanes.size > 0
+  }
+
+  /** In a task: whether this tick has been so long that its tasks get further slices. */
+  get isCatchingUp(): boolean {
+    return this.#catchesUpUntil > 0
   }
 
   /** Whether the request that is being read has waited so long for this thread that there is a backlog. */
@@ -208,10 +222,19 @@ export class Scheduler {
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#loop.soon(this.#tick)
+    this.#scheduledAt = this.#loop.now()
+    if (this.#scheduledAt < this.#catchesUpUntil && this.#loop.afterJobs) this.#loop.afterJobs(this.#runSlice)
+    else this.#loop.soon(this.#tick)
   }
 
   readonly #tick = (): void => {
+    const now = this.#loop.now()
+    const waitedMs = now - this.#scheduledAt
+    this.#catchesUpUntil = waitedMs > LAG_MS_MAX ? now + Math.min(waitedMs, CATCH_UP_MS_MAX) - SLICE_MS : 0
+    this.#runSlice()
+  }
+
+  readonly #runSlice = (): void => {
     this.#beginSlice()
     if (this.#lanes.size > 0) this.#runTasks()
     else this.#endSlice()
@@ -272,6 +295,7 @@ export class Scheduler {
     this.#endsAt = undefined
     this.#isScheduled = false
     if (this.#lanes.size > 0) this.#schedule()
+    else this.#catchesUpUntil = 0
     if (this.#flushes !== undefined) this.#flush(this.#flushes)
   }
 
