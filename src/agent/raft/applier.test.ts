@@ -9,12 +9,13 @@ import { encodeCommand } from '../../wire/raft/command.ts'
 import { Applier, type ApplierDeps } from './applier.ts'
 import { Waiters } from './waiters.ts'
 
-test('a time slice ends with the entry that exceeds it', () => {
+function setUp(isCaughtUp: boolean) {
   let now = 0
   const ticks: (() => void)[] = []
   const store = makeStore(memoryRows())
   const host = { now: () => now, soon: (run: () => void) => ticks.push(run) }
-  const deps = { host, store, chunks: new ChunkAssembler(), restored: null } as unknown as ApplierDeps
+  const raft = { isCaughtUp: () => isCaughtUp }
+  const deps = { host, raft, store, chunks: new ChunkAssembler(), restored: null } as unknown as ApplierDeps
   // Each entry takes 3 ms.
   const applier = new Applier(deps, { send() {} } as never, new Waiters(), { ...host, applied: () => (now += 3) })
   const entries = Array.from({ length: 40 }, (_, n): Entry => {
@@ -22,12 +23,21 @@ test('a time slice ends with the entry that exceeds it', () => {
     return { type: 'command', index: n + 1, term: 1, data: encodeCommand(command), extensions: null }
   })
   applier.commit(entries)
+  return { applier, store, ticks, pass: (ms: number) => (now += ms) }
+}
+
+test('the log that a server finds at its start is applied in longer slices', () => {
+  assert.equal(setUp(false).store.applied, 17)
+})
+
+test('a time slice ends with the entry that exceeds it', () => {
+  const { applier, store, ticks, pass } = setUp(true)
   assert.equal(store.applied, 2)
   ticks.shift()!()
   assert.equal(store.applied, 4)
   assert.equal(applier.busyMs(), 12)
   while (ticks.length > 0) ticks.shift()!()
   assert.equal(store.count('nodes'), 40)
-  now += 1000
+  pass(1000)
   assert.equal(applier.busyMs(), 120)
 })

@@ -9,6 +9,7 @@ import { messageOf } from '../../base/message-of.ts'
 import type { Slices } from '../../base/slices.ts'
 import type { Index, Instant, Millis } from '../../base/text/units.ts'
 import type { Entry, LogEnd, RaftInput, SnapshotMeta } from '../../core/raft/messages.ts'
+import type { Raft } from '../../core/raft/raft.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Driven } from '../../host/drive.ts'
 import type { Host } from '../../host/host.ts'
@@ -23,6 +24,11 @@ import type { Waiters } from './waiters.ts'
 
 /** Time slice for applying entries before yielding to the event loop. */
 const APPLY_SLICE_MS = 4
+/**
+ * The same for the log that a server finds at its start. It serves no write or stream before that is applied, so the
+ * agents that connect meanwhile must not take most of the thread.
+ */
+const REPLAY_SLICE_MS = 50
 /**
  * Maximum bytes of committed log that a stalled server (one that cannot apply an entry) keeps accepting, so that it
  * still counts towards the quorum.
@@ -41,6 +47,7 @@ export interface ReplicaObserver {
 
 export interface ApplierDeps {
   host: Host
+  raft: Pick<Raft, 'isCaughtUp'>
   store: Store
   chunks: ChunkAssembler
   transport: Transport
@@ -207,9 +214,9 @@ export class Applier {
 
   /** @returns true if the time slice ended before the queue was empty */
   #applyUntilDeadline(): boolean {
-    const { host, marks } = this.#deps
+    const { host, raft, marks } = this.#deps
     const queue = this.#queue
-    const deadline = host.now() + APPLY_SLICE_MS
+    const deadline = host.now() + (raft.isCaughtUp() ? APPLY_SLICE_MS : REPLAY_SLICE_MS)
     for (let batch = queue[0]; batch !== undefined; batch = queue[0]) {
       let at = 0
       const bytesEnd = this.observer === undefined ? Number.POSITIVE_INFINITY : this.#bytesApplied + OBSERVED_BYTES_MAX
