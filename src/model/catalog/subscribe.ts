@@ -50,6 +50,8 @@ export interface SubscribeRequest {
   WatchID?: number
   /** Proconsul only: the subscriber's qualified cluster ID. */
   Cluster?: string
+  /** Proconsul only, with `Index`: the time since a server last served that view. */
+  ViewAgeMs?: number
 }
 
 export const REGISTER = 0

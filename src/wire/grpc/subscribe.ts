@@ -266,6 +266,7 @@ export const subscribeRequest = message<SubscribeRequest>({
   ),
   WatchID: uint(1000),
   Cluster: text(1001),
+  ViewAgeMs: uint(1002),
 })
 
 /** An event inside a batch, which cannot itself be a batch. */

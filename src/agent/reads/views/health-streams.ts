@@ -112,7 +112,7 @@ export class HealthStreams {
     const resumed = mayResume ? earlier : undefined
     const id = 1 + host.random.int(Number.MAX_SAFE_INTEGER)
     const isLocal = (args.Datacenter || datacenter) === datacenter
-    const request = { id, isLocal, bytes: this.#request(args, resumed?.index ?? 0, id) }
+    const request = { id, isLocal, encode: () => this.#request(args, resumed, id) }
     this.#open += 1
     return new HealthStream(this.#deps, server, request, resumed, (end) => {
       this.#open -= 1
@@ -145,14 +145,15 @@ export class HealthStreams {
     this.#unsupportedUntil.set(name, host.now() + UNSUPPORTED_MS)
   }
 
-  #request(args: ServiceSpecificRequest, Index: number, WatchID: number): Uint8Array {
+  #request(args: ServiceSpecificRequest, resumed: View | undefined, WatchID: number): Uint8Array {
     const { ServiceName, Token = '', Connect, PeerName = '' } = args
     const Topic = Connect ? SERVICE_HEALTH_CONNECT : SERVICE_HEALTH
     const Datacenter = args.Datacenter || this.#deps.datacenter
     const NamedSubject = { Key: ServiceName, Namespace: '', Partition: '', PeerName }
     const unused = { WildcardSubject: false, Key: '', PeerName: '' }
-    const ours = { WatchID, Cluster: this.#deps.cluster?.qualifiedId() ?? '' }
-    const request = { Topic, Token, Datacenter, Index, NamedSubject, ...ours, ...unused }
+    const ViewAgeMs = resumed && Math.min(Math.ceil(ageOf(this.#deps.host, resumed.servedAt)), Number.MAX_SAFE_INTEGER)
+    const ours = { WatchID, Cluster: this.#deps.cluster?.qualifiedId() ?? '', ViewAgeMs: ViewAgeMs ?? 0 }
+    const request = { Topic, Token, Datacenter, Index: resumed?.index ?? 0, NamedSubject, ...ours, ...unused }
     return unpooled(frame(encode(subscribeRequest, request)))
   }
 }
@@ -161,7 +162,8 @@ interface StreamRequest {
   id: number
   /** False if the server forwards it to another datacenter. */
   isLocal: boolean
-  bytes: Uint8Array
+  /** Called when it is sent, which may be long after the stream was opened. */
+  encode(): Uint8Array
 }
 
 export class HealthStream implements AgeSource {
@@ -330,7 +332,7 @@ export class HealthStream implements AgeSource {
     }
     this.#cancelTimeout = host.wake(host.now() + FIRST_EVENT_MS, () => this.close('lost'))
     try {
-      this.#call = peer.call(SUBSCRIBE_PATH, HEADERS, request.bytes, {
+      this.#call = peer.call(SUBSCRIBE_PATH, HEADERS, request.encode(), {
         data,
         close: (trailers) => (trailers === undefined ? onLost() : this.close(reasonOf(trailers))),
       })

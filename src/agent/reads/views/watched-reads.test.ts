@@ -27,6 +27,7 @@ import { WatchedReads } from './watched-reads.ts'
 interface Subscription {
   server: string
   index: number
+  viewAgeMs: number | undefined
   send(...events: SubscribeEvent[]): void
   end(status?: number, message?: string): void
   cancelled: boolean
@@ -53,9 +54,11 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true, carry
     ping() {},
     destroy() {},
     call(_path: string, _headers: object, body: Uint8Array, { data, close }: ResponseHandler) {
+      const { Index: index, ViewAgeMs: viewAgeMs } = decode(subscribeRequest, makeUnframe(1 << 20)(body)[0]!)
       const each: Subscription = {
         server,
-        index: decode(subscribeRequest, makeUnframe(1 << 20)(body)[0]!).Index,
+        index,
+        viewAgeMs,
         send: (...events) => {
           for (const event of events) data(frame(encode(subscribeEvent, event)))
         },
@@ -122,6 +125,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true, carry
   }
   return {
     leader,
+    peers,
     streams,
     rpcWaits,
     shows,
@@ -282,6 +286,21 @@ suite('streamed health', () => {
       next.send(...snapshotOf(5, 'new'))
       assert.equal(await waiting, '5 new')
     })
+
+  test('tells the server how old its view is when the connection is open', async () => {
+    const { asked: subscription, fireTimers, peers } = setup()
+    const first = await subscription()
+    first.send(...snapshotOf(5, 'x'))
+    await fireTimers(2_000)
+    const { at } = peers
+    const dialed = Promise.withResolvers<void>()
+    peers.at = (server) => dialed.promise.then(() => at(server))
+    first.end()
+    await fireTimers(30_000)
+    dialed.resolve()
+    const { index, viewAgeMs } = await subscription()
+    assert.deepEqual({ index, viewAgeMs }, { index: 5, viewAgeMs: 32_000 })
+  })
 
   test('rejects an older snapshot, unless the leader has it too', async () => {
     const { asked: subscription, shows, fireTimers, leader } = setup()

@@ -60,7 +60,10 @@ function setup(instances = 0) {
   const newPublisher = () => new Publisher(timers, cluster.store, scheduler)
   const publisher = newPublisher()
 
-  function connect(authorizer: Authorizer, { view = new View(), to = publisher, unchangedSince = 0 } = {}) {
+  function connect(
+    authorizer: Authorizer,
+    { view = new View(), to = publisher, unchangedSince = 0, servedAt = 1 } = {},
+  ) {
     const unframe = makeUnframe(1 << 20)
     const client = { view, writable: true, frames: [] as Uint8Array[], events: [] as SubscribeEvent[], decodes: true }
     function write(bytes: Uint8Array): boolean {
@@ -74,7 +77,7 @@ function setup(instances = 0) {
       return client.writable
     }
     const subscriber = new Subscriber({ write, end: (error) => assert.fail(error) }, scheduler)
-    const leave = to.subscribe(WEB, { authorizer, since: 0, unchangedSince }, subscriber, view.index)
+    const leave = to.subscribe(WEB, { authorizer, since: 0, unchangedSince, servedAt }, subscriber, view.index)
     return Object.assign(client, { authorizer, subscriber, leave })
   }
 
@@ -222,6 +225,7 @@ suite('a view from another server', () => {
 
   const REASONS: Record<string, (world: ReturnType<typeof moved>) => { events: SubscribeEvent[] }> = {
     'the permissions have changed since': ({ connect, view }) => connect(seesAll(), { view, unchangedSince: 6 }),
+    'this server has started since': ({ connect, view }) => connect(seesAll(), { view, servedAt: -1 }),
     'the token sees only some nodes': ({ connect, view }) => connect(nodeIdentity('n1'), { view }),
     'the default policy decides': ({ connect, view }) => connect(tokenOf([], 'allow'), { view }),
     'the service never had its index': ({ connect, view }) =>

@@ -52,6 +52,8 @@ export interface Access {
   isConsulAgent?: boolean
   /** The permissions have been the same since this index. Without it, no view is resumed. */
   unchangedSince?: Index | undefined
+  /** When the subscriber's view was last served. It rejects a resumption by a server that has started since. */
+  servedAt?: Instant | undefined
 }
 
 interface Task {
@@ -173,7 +175,8 @@ export class Publisher {
   }
 
   /** An index identifies a view only if that was complete, and the state was not replaced. Index 1 stands for 0 too. */
-  #mayResume({ authorizer, unchangedSince = Number.POSITIVE_INFINITY }: Access, index: Index): boolean {
+  #mayResume({ authorizer, unchangedSince = Number.POSITIVE_INFINITY, servedAt }: Access, index: Index): boolean {
+    if (servedAt !== undefined && servedAt <= this.#startedAt) return false
     return index >= Math.max(2, unchangedSince, this.#store.lastRestore?.at ?? 0) && seesAllByRules(authorizer)
   }
 
