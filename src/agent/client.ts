@@ -35,9 +35,9 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const { tokens, tls, bootstrap, enrollment, disposables } = deps
   const { onReload } = deps.reloads
   const { datacenter, bindAddr } = deps.config
-  const host = peersHost({ host: deps.host, tls, datacenter, bindAddr })
-  const log = host.log.named('client')
   const pools = await openPools(deps)
+  const host = peersHost({ host: deps.host, tls, datacenter, bindAddr, ownServers: pools.lanServers })
+  const log = host.log.named('client')
   const agent = withPorts(deps, pools.ports)
   const { config } = agent
   const pool = disposables.adopt(withGrpcMethods(makePool(host, CLIENT_POOL, pools.cluster), host), stop)

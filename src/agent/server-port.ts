@@ -11,6 +11,7 @@ import type { Snapshots } from './dispatch/handlers/snapshots.ts'
 import type { OpenDispatch } from './dispatch/open.ts'
 import type { ServerAcls } from './dispatch/server-acls.ts'
 import type { Forwarding } from './dispatch/servers/forwarding.ts'
+import { hasIdleServer } from './dispatch/servers/idle-server.ts'
 import type { GrpcServices } from './mesh/grpc/open.ts'
 import type { Pools } from './network/gossip/pools.ts'
 import type { ServerPort } from './network/rpc/accept.ts'
@@ -110,6 +111,11 @@ export function servePort(
     grpc: subscriptions.accept,
     isServer: serverPeers(config, tls, servers),
     isServerAddress: (address) => servers().some(({ addr }) => addr === address),
+    hasIdleServer: () =>
+      hasIdleServer(
+        forwarding.pool,
+        pools.lanServers().filter(({ name }) => name !== config.nodeName),
+      ),
   })
   for (const part of [port, subscriptions]) restarts.add(part)
   // Closed here as well as where it was bound, before the components above stop.

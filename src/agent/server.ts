@@ -92,6 +92,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const keyExpiry = disposables.adopt(keyExpiryDuty(agent, raft), (duty) => duty.end())
   const agentless = await openAgentless(agent, { raft, pools, features, resolveToken })
   const rpc = openDispatch(agent, {
+    port,
     raft,
     pools,
     forwarding,

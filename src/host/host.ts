@@ -311,6 +311,8 @@ export interface StreamLimits {
   connectionsLimit?: Limit
   /** For `listen`: whether an address is that of a server, which `connectionsMax` does not keep out. */
   isServer?(address: string): boolean
+  /** For `listen`: reports when connections begin to wait in the kernel's queue, and when that is over. */
+  onBacklog?(exists: boolean): void
   /** Who connects. Only other agents, the default, may use reserved file descriptors. */
   peers?: 'agent' | 'client'
   /** For `messages`: the budgets for requests and for unread responses. By default they follow the memory limit. */

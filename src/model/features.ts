@@ -27,7 +27,7 @@ export const LEASES_TAG = 'proconsul_leases'
 /** A server's `primary_datacenter`, if its configuration sets one. */
 export const PRIMARY_TAG = 'proconsul_primary'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 12
+export const FEATURE_LEVEL = 13
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
 export const EXACT_WATCHES_LEVEL = 3
 /** From this level on, a server loads the gateway mappings of a snapshot, and follows `KEEP_LISTED_SERVICES`. */
@@ -36,6 +36,8 @@ export const EXACT_GATEWAYS_LEVEL = 5
 export const IDENTITY_LEVEL = 10
 /** From this level on, an enrolled agent has node keys, and a server checks them (cluster/enrollment.ts). */
 export const NODE_KEYS_LEVEL = 11
+/** From this level on, a server sends notices to the client agents that wait for a handshake (rpc/queued-dial.ts). */
+export const QUEUE_NOTICES_LEVEL = 13
 
 /** The kinds, fields and values that this version added to config entries (config-entries/later-uses.ts). */
 const entriesOf = (major: number, minor: number): FeatureInfo => ({

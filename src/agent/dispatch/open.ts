@@ -13,6 +13,7 @@ import { makeValidators, type Validators } from '../acl/login/validators.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../network/gossip/pools.ts'
+import type { ServerPort } from '../network/rpc/accept.ts'
 import { withRenewalBatches } from '../network/rpc/renewal-batches.ts'
 import type { RaftState } from '../raft/open.ts'
 import type { DispatchDeps } from './dispatch.ts'
@@ -37,6 +38,7 @@ export interface OpenDispatchDeps {
 }
 
 interface DispatchingServer extends Pick<DispatchDeps, 'writeQueues'> {
+  port: Pick<ServerPort, 'waitingHandshakes'>
   raft: RaftState
   pools: Pools
   forwarding: Forwarding
@@ -80,7 +82,9 @@ export function openDispatch(agent: OpenDispatchDeps, components: DispatchingSer
   const { monitor } = forwarding.router
   const { rejection } = agent.tls
   const { pool } = forwarding
-  const condition = new Condition({ host, id: raft.id, replica, pool, monitor, hasFailed, rejection, log })
+  const { waitingHandshakes } = components.port
+  const known = { hasFailed, rejection, waitingHandshakes }
+  const condition = new Condition({ host, id: raft.id, replica, pool, monitor, log, ...known })
   disposables.adopt(condition, stop)
   const acceptsBatches = () => features.lacking('renewal-batches') === undefined
   const toLeader = withRenewalBatches(forwarding.calls, { host, acceptsBatches })

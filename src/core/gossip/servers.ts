@@ -14,7 +14,7 @@ import { joinHostPort } from '../../base/net/host-port.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Coordinate, DatacenterMap } from '../../model/catalog/coordinate.ts'
-import { EXACT_WATCHES_LEVEL, FEATURE_TAG } from '../../model/features.ts'
+import { EXACT_WATCHES_LEVEL, FEATURE_TAG, QUEUE_NOTICES_LEVEL } from '../../model/features.ts'
 import { distanceSeconds } from './coordinate.ts'
 import { LOG_TAG } from './log-format.ts'
 import { isServer } from './pools.ts'
@@ -38,6 +38,8 @@ export interface ServerInfo {
   proconsul?: boolean
   /** Whether its blocking queries and streams report every change. Those of Consul and earlier releases miss some. */
   exactWatches?: boolean
+  /** Whether it sends notices to the clients that wait for a TLS handshake, and reports how many do. */
+  sendsNotices?: boolean
 }
 
 export type ServersInput =
@@ -193,6 +195,7 @@ export function serverInfo({ name, addr, tags, status }: SerfMember): ServerInfo
     ...(tags[RESTARTING_TAG] !== undefined && { restarting: true }),
     ...(tags[LOG_TAG] !== undefined && { proconsul: true }),
     ...(Number(tags[FEATURE_TAG]) >= EXACT_WATCHES_LEVEL && { exactWatches: true }),
+    ...(Number(tags[FEATURE_TAG]) >= QUEUE_NOTICES_LEVEL && { sendsNotices: true }),
   }
 }
 

@@ -7,7 +7,7 @@ import { suite, test } from 'node:test'
 import { keepBusy } from '../../../test/support/busy-thread.ts'
 import { makeUntil } from '../../../test/support/until.ts'
 import type { Address, Conn } from '../host.ts'
-import { ACCEPTS_PER_TICK, acceptInBatches } from './accept-batches.ts'
+import { ACCEPTS_PER_TICK, acceptInBatches, URGENT_ACCEPTS_PER_TICK } from './accept-batches.ts'
 import { hasLibc } from './libc.ts'
 import { dialStream, listenStream } from './stream.ts'
 
@@ -205,4 +205,29 @@ test('the further listeners are closed after each crowd', async (t) => {
     if (hasLibc()) assert.ok(most >= ACCEPTS_PER_TICK, crowd)
     await until(`one listener after the ${crowd} crowd`, async () => listeners() === 1)
   }
+})
+
+test('a listener reports when a crowd waits to be accepted, and accepts it in larger batches', async () => {
+  const crowd = 6 * URGENT_ACCEPTS_PER_TICK
+  const reports: boolean[] = []
+  const over = Promise.withResolvers<void>()
+  const batches: number[] = []
+  let inTick = 0
+  const accept = (conn: Conn) => {
+    conn.destroy()
+    if (++inTick > 1) return
+    setImmediate(() => {
+      batches.push(inTick)
+      inTick = 0
+    })
+  }
+  const onBacklog = (exists: boolean) => reports.push(exists) && !exists && over.resolve()
+  const listener = await listenStream(LOOPBACK, accept, { onBacklog })
+  const dial = () => once(connect(listener.address.port, '127.0.0.1').resume(), 'close')
+  await dial()
+  assert.deepEqual(reports, [])
+  await Promise.all([over.promise, ...Array.from({ length: crowd }, dial)])
+  await listener.close()
+  assert.deepEqual(reports, [true, false])
+  if (hasLibc()) assert.equal(Math.max(...batches), URGENT_ACCEPTS_PER_TICK)
 })

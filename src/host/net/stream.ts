@@ -42,7 +42,7 @@ export async function listenStream(
     socket.on('close', () => conns.delete(conn))
     onConnection(conn)
   })
-  const stopBatches = acceptInBatches(server)
+  const stopBatches = acceptInBatches(server, undefined, limits.onBacklog)
   const bound = await bindServer(server, bind, limits.socket)
   return {
     address: bound.address,

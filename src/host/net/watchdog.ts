@@ -14,6 +14,8 @@ import { type PathTiming, PROBE_MS } from './paths.ts'
 
 /** A server may have 10,000 such connections. The age of what they deliver stays below the 5 s that DNS calls stale. */
 export const IDLE_PROBE_MS: Millis = 4_500
+/** So much of the time before a promised notice counts towards the timeout, which keeps a call's failover below 5 s. */
+const NOTICE_COUNTED_MS: Millis = 1_500
 /** If a timer is later than this, this process has not run, and may have unread input. */
 const LATE_MS: Millis = 100
 
@@ -22,6 +24,8 @@ export class SilentConnection extends Abandoned {}
 export interface Watched {
   /** `response`: the peer owes bytes soon. `event`: only blocking queries or streams are open. */
   awaits(): 'response' | 'event' | undefined
+  /** While a response is due: how much later than usual the peer is probed again after its last bytes. */
+  patienceMs?(): Millis
   /** Makes the peer send something. */
   probe?(): void
   /** Called once per silence, for urgent work that another peer can do. */
@@ -41,6 +45,8 @@ export class Watchdog {
   readonly #watched: Watched
   /** Since when the peer owes bytes. */
   #since: Instant | undefined
+  /** The silence before that, as far as it counts towards the timeout. */
+  #silentMs: Millis = 0
   #hasProbed = false
   #hasStalled = false
   #wasLate = false
@@ -66,10 +72,19 @@ export class Watchdog {
     this.heardAt = now
     if (this.#since === undefined) return
     // A silence that this process has slept through says nothing about the path.
-    if (now - this.#wakeAt <= LATE_MS) this.#path.onResponse(now, now - this.#since)
+    if (now - this.#wakeAt <= LATE_MS && now >= this.#since) this.#path.onResponse(now, now - this.#since)
     this.#since = undefined
+    this.#silentMs = 0
     this.#hasProbed = this.#hasStalled = this.isSuspect = false
     this.#arm(now + PROBE_MS)
+  }
+
+  /** Call when the peer has said that it will send more within this time. It is not suspect before that is over. */
+  onNotice(nextMs: Millis): void {
+    this.onHeard()
+    this.#since = this.heardAt + nextMs
+    this.#silentMs = Math.min(nextMs, NOTICE_COUNTED_MS)
+    this.#arm(this.#since + PROBE_MS)
   }
 
   stop(): void {
@@ -93,7 +108,8 @@ export class Watchdog {
     if (this.#since === undefined) {
       const awaited = this.#watched.awaits()
       if (awaited === undefined) return
-      const probeAt = this.heardAt + PROBE_MS + (awaited === 'event' ? IDLE_PROBE_MS : 0)
+      const probeAt =
+        this.heardAt + PROBE_MS + (awaited === 'event' ? IDLE_PROBE_MS : (this.#watched.patienceMs?.() ?? 0))
       if (now < probeAt) return this.#arm(probeAt)
       this.#since = now - PROBE_MS
     } else if (this.#wasLate) {
@@ -104,12 +120,12 @@ export class Watchdog {
   }
 
   #escalate(now: Instant, since: Instant): void {
-    const timeoutMs = this.#path.timeoutMs(now)
+    const timeoutMs = this.#path.timeoutMs(now) - this.#silentMs
     if (now >= since + timeoutMs) {
       this.stop()
       this.#path.onTimeout()
       return this.#watched.onSilent(
-        new SilentConnection(`i/o timeout: no response for ${(timeoutMs / 1000).toFixed(1)}s`),
+        new SilentConnection(`i/o timeout: no response for ${((timeoutMs + this.#silentMs) / 1000).toFixed(1)}s`),
       )
     }
     const suspectAt = since + Math.min(this.#path.suspectMs, timeoutMs)

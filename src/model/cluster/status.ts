@@ -22,6 +22,8 @@ export interface ServerStats {
   Restarting?: boolean | undefined
   /** Proconsul only, after 0.5.0: its own Raft configuration does not have it as a voter. */
   NonVoter?: boolean | undefined
+  /** Proconsul only, after 0.6.0: the number of clients that wait for their TLS handshake. */
+  WaitingHandshakes?: number | undefined
 }
 
 /** Why connections to a server fail over a certificate: the dialed peer's, or the dialing agent's own. */

@@ -14,10 +14,10 @@ import type { GrpcServer, GrpcServerOptions } from './server.ts'
 const STARTS_PER_TICK = 2
 
 /** @returns a function that runs tasks in order, a few per event loop tick */
-function makePacer(host: Pick<Host, 'soon' | 'scheduler'>): (task: () => void) => void {
+function makePacer(host: Pick<Host, 'soon' | 'scheduler'>, tasksPerTick: number): (task: () => void) => void {
   const waiting: (() => void)[] = []
   function run(): void {
-    const due = waiting.splice(0, STARTS_PER_TICK)
+    const due = waiting.splice(0, tasksPerTick)
     if (waiting.length > 0) host.soon(run)
     for (const task of due) task()
   }
@@ -31,8 +31,9 @@ export function lazyGrpcServer(
   host: Pick<Host, 'now' | 'soon' | 'scheduler' | 'metrics'>,
   log: Log,
   loadOptions: () => Promise<Omit<GrpcServerOptions, 'log'>>,
+  startsPerTick = STARTS_PER_TICK,
 ): GrpcServer {
-  const pace = makePacer(host)
+  const pace = makePacer(host, startsPerTick)
   const { scheduler } = host
   let server: GrpcServer | undefined
   const contain = containment(host, log)

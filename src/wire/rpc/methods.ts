@@ -283,6 +283,7 @@ const serverStats = struct<ServerStats>({
   Seed: sparse(text),
   Restarting: sparse(bool),
   NonVoter: sparse(bool),
+  WaitingHandshakes: sparse(int),
   Condition: optional(serverCondition),
   WatchAges: optional(struct<WatchAges>({ WatchesMs: list(int), StreamsMs: list(int), StreamIndexes: list(int) })),
 })

@@ -25,6 +25,8 @@ import type { ServerMonitor } from './server-monitor.ts'
 const POLL_MS: Millis = 500
 /** After this long without the leader the other servers are asked, and after twice that their replies are judged. */
 const LEADER_SILENCE_MS: Millis = 1_000
+/** With this many clients waiting for a handshake, the replies get twice as long. */
+const CROWD_MIN = 32
 /** A server that reaches its leader lags if its state is older than this. */
 const LAG_MS: Millis = 3_000
 /** Leaves time to replace a silent connection to the leader, and then some. */
@@ -57,6 +59,7 @@ export interface ConditionDeps {
   /** Whether gossip has marked the server as failed. */
   hasFailed(id: string): boolean
   rejection(address: string): Rejection | undefined
+  waitingHandshakes(): number
   log: Log
 }
 
@@ -153,6 +156,8 @@ export class Condition {
       Condition: this.#condition(status),
     }
     if (this.isRestarting) stats.Restarting = true
+    const waitingHandshakes = this.#deps.waitingHandshakes()
+    if (waitingHandshakes > 0) stats.WaitingHandshakes = waitingHandshakes
     const isVoter = status.configuration.servers.some(
       ({ id, suffrage }) => id === this.#deps.id && suffrage === 'voter',
     )
@@ -221,7 +226,9 @@ export class Condition {
     const others = voters.filter((voter) => voter.id !== id)
     if (host.now() >= Math.min(lostAt + stepMs, stalledAt + LEADER_SILENCE_MS))
       for (const { address } of others) void this.#ask(address)
-    const since = host.now() - 2 * stepMs
+    // When a server dies, its agents dial the others, and the dial for a reply waits behind theirs.
+    const isCrowded = this.#deps.waitingHandshakes() >= CROWD_MIN
+    const since = host.now() - (isCrowded ? 4 : 2) * stepMs
     const replies = others.flatMap(({ address }) => this.#replies.get(address) ?? []).filter(({ at }) => at > since)
     const isInMinority = others.length > 0 && replies.length + voters.length - others.length < majority(voters.length)
     this.#noteMajority(!isInMinority)

@@ -40,7 +40,7 @@ function dropped(area: PoolName, dc: string, fault: Fault): string[] {
     pools: { onMember: (name: PoolName, run: (typeof listeners)[number]) => name === area && listeners.push(run) },
     area: 'wan',
     datacenter: 'dc1',
-    pool: { onSuspect() {}, onOldWatch() {}, drop: (address: string) => addresses.push(address) },
+    pool: { onSuspect() {}, onOldWatch() {}, onQueued() {}, drop: (address: string) => addresses.push(address) },
     log: silentLog,
   } as unknown as RouterDeps)
   for (const run of listeners) run('failed', observer.serf.member('server')!)
@@ -104,7 +104,7 @@ test('a write goes to a server that gossip has marked as failed only if that res
     const router = runRouter({
       host: { now: () => 0, wake, soon() {} },
       pools: { onMember() {} },
-      pool: { onSuspect() {}, onOldWatch() {}, call },
+      pool: { onSuspect() {}, onOldWatch() {}, onQueued() {}, call },
       log: silentLog,
     } as unknown as RouterDeps)
     const outcome = router.send(server, 'KVS.Apply', {}, async () => 'written')
@@ -128,7 +128,7 @@ test('after a change of cluster, calls wait until the router lists a server, whi
     },
     area: 'lan',
     datacenter: 'dc1',
-    pool: { onSuspect() {}, onOldWatch() {}, drop() {}, repeatDial() {} },
+    pool: { onSuspect() {}, onOldWatch() {}, onQueued() {}, drop() {}, repeatDial() {} },
     log: silentLog,
   } as unknown as RouterDeps)
   assert.equal(router.contact.joining(), undefined)

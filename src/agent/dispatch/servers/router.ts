@@ -136,7 +136,18 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     if (server !== undefined && monitor.statusOf(server)?.degraded === 'link') monitor.send({ kind: 'review', server })
   })
   const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
-  const isAvoided = ({ address, restarting }: ServerInfo) => restarting || pool.link(address)?.isSuspect === true
+  const works = (server: ServerInfo) =>
+    pool.link(server.address)?.isOpen === true &&
+    !(server.failed || server.restarting || isSuspect(server) || monitor.statusOf(server)?.degraded)
+  const isQueued = ({ address }: ServerInfo) => pool.link(address)?.isQueued === true
+  const isAvoided = (server: ServerInfo) =>
+    server.restarting || isSuspect(server) || (isQueued(server) && of(datacenter).some(works))
+  // An agent waits for a handshake only if it needs that connection.
+  pool.onQueued((address, hasCalls) => {
+    const others = of(datacenter).filter((each) => each.address !== address)
+    if (hasCalls) return others.some(works) ? 'ignore' : 'wait'
+    return !monitor.isWatched(address) && others.some((each) => works(each) || isQueued(each)) ? 'give-up' : 'wait'
+  })
 
   function responsive(wanted: string): readonly ServerInfo[] {
     const known = of(wanted)

@@ -52,7 +52,7 @@ export class ServerMonitor {
 
   constructor(deps: ServerMonitorDeps) {
     const { host, pool, all, alternatives, responsive, holdMs } = deps
-    const isWatched = (address: string) => this.#isWatched(address)
+    const isWatched = (address: string) => this.isWatched(address)
     const isSteady = (address: string) => pool.link(address)?.slowness === 1
     const times = { pollMs: IDLE_PROBE_MS, quorumLossMs: QUORUM_LOSS_MS, holdMs }
     this.#deps = deps
@@ -80,7 +80,7 @@ export class ServerMonitor {
   /** False if a server that has blocking queries or streams has reported that it knows no leader. */
   knowsLeader(datacenter: string): boolean {
     const lacksLeader = (server: ServerInfo) => this.statusOf(server)?.knownLeader === false
-    return !this.#deps.of(datacenter).some((server) => lacksLeader(server) && this.#isWatched(server.address))
+    return !this.#deps.of(datacenter).some((server) => lacksLeader(server) && this.isWatched(server.address))
   }
 
   /** Resolves with the result of the probe in flight, or else of a new one. */
@@ -135,7 +135,8 @@ export class ServerMonitor {
     if ((reply?.LastContact ?? 0) > OLD_REPLY_MS * NANOS_PER_MS) this.send({ kind: 'review', server })
   }
 
-  #isWatched(address: string): boolean {
+  /** Whether a blocking query or stream waits for the server. */
+  isWatched(address: string): boolean {
     return this.#connections.some((each) => each.watchedAt(address) !== undefined)
   }
 
@@ -155,7 +156,7 @@ export class ServerMonitor {
   /** These methods need no token and are never forwarded, in Consul too. */
   async #ask(address: string): Promise<ProbeResult> {
     const { host, pool, log } = this.#deps
-    const options = { timeoutMs: SILENCE_MS_MAX }
+    const options = { timeoutMs: SILENCE_MS_MAX, isPatient: true }
     const sentAt = host.now()
     // An older server speaks only for its state, which holds for a stream only if its connection still delivers. Any
     // other idle connection is soon due for its watchdog's ping, and the server wakes up once for both if they arrive

@@ -43,7 +43,7 @@ function setUp(status: SerfMember['status'], MeshGateways: object[]) {
     host,
     pools,
     area: 'wan',
-    pool: { onSuspect() {}, onOldWatch() {} },
+    pool: { onSuspect() {}, onOldWatch() {}, onQueued() {} },
     gateways,
     log: silentLog,
   } as unknown as RouterDeps)

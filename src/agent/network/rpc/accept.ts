@@ -12,7 +12,7 @@ import { afterOn, makeTransfers, type Transfers } from '../../../base/limits/tra
 import type { Log } from '../../../base/logging/log.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import type { Millis } from '../../../base/text/units.ts'
-import { Admission, HANDSHAKES } from '../../../host/admission.ts'
+import type { Leave } from '../../../host/admission.ts'
 import { guardedHandler, guardedTimers } from '../../../host/guards.ts'
 import type { Address, Conn, ConnHandler, Host, Listener } from '../../../host/host.ts'
 import type { Scheduler } from '../../../host/scheduler.ts'
@@ -23,8 +23,10 @@ import type { WatchAge } from '../../../model/watch-age.ts'
 import { portMeters } from '../../telemetry/meters.ts'
 import { CallServer, type CallsDeps, type PortCaller } from './calls.ts'
 import { type Duplex, plainDuplex } from './duplex.ts'
+import { HandshakeQueue } from './handshake-queue.ts'
 import { Mux } from './mux.ts'
 import { isGossip, RPC_TYPES } from './protocols.ts'
+import { PREAMBLE } from './queued-dial.ts'
 import { ReplyEncoder } from './reply-encoder.ts'
 import { serveSnapshot } from './snapshot-stream.ts'
 import { Validators } from './validators.ts'
@@ -66,11 +68,6 @@ const HANDSHAKE_TIMEOUT: Limit = {
   name: 'rpc_handshake_timeout',
   message:
     "closed RPC connection: the client sent nothing in time; check it and the network's MTU, or raise limits.rpc_handshake_timeout",
-}
-
-const HANDSHAKE_BACKLOG: Limit = {
-  name: 'rpc_handshake_backlog',
-  message: 'closed RPC connection: too many clients wait for a TLS handshake; they will connect again',
 }
 
 export function connsMaxOf(memoryLimitBytes: number): number {
@@ -125,6 +122,8 @@ export interface ServerPortDeps {
   isServer?(conn: Conn, secured: SecureConn | undefined): boolean
   /** Whether a server has this IP address. Raft must get through while client agents fill the port. */
   isServerAddress?(address: string): boolean
+  /** See `HandshakeQueueDeps`. If absent, no client is sent away. */
+  hasIdleServer?(): Promise<boolean>
   /** Takes over a connection, not yet opened, that carries WAN gossip through mesh gateways. */
   gossip?(conn: SecureConn): void
   log: Log
@@ -138,12 +137,14 @@ const requestsOf = ({ requests }: Transfers, { remote }: Conn) => ({ budget: req
 /** The protocol handlers. */
 type ProtocolHandlers = Pick<
   ServerPortDeps,
-  'caller' | 'bootstrap' | 'raft' | 'snapshot' | 'grpc' | 'gossip' | 'isServer' | 'isServerAddress'
+  'caller' | 'bootstrap' | 'raft' | 'snapshot' | 'grpc' | 'gossip' | 'isServer' | 'isServerAddress' | 'hasIdleServer'
 >
 
 export interface ServerPort extends Listener {
   /** Starts serving. Connections accepted earlier wait until then. */
   open(deps: ProtocolHandlers): void
+  /** The number of clients that wait for their TLS handshake. */
+  waitingHandshakes(): number
 }
 
 /** Binds the port immediately, so that its number is known (0 picks a free one). Serving starts with `open`. */
@@ -154,6 +155,8 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
   const early: Conn[] = []
   let protocols: ProtocolSwitch | undefined
   let isServerAddress: ProtocolHandlers['isServerAddress']
+  let hasIdleServer: ProtocolHandlers['hasIdleServer']
+  const handshakes = new HandshakeQueue({ host, reportLimit, hasIdleServer: async () => hasIdleServer?.() ?? false })
 
   function accept(conn: Conn): void {
     const { host: client } = conn.remote
@@ -180,21 +183,25 @@ export async function bindServerPort(deps: Omit<ServerPortDeps, keyof ProtocolHa
     },
     connectionsLimit: CONNECTIONS,
     isServer: (address) => isServerAddress?.(address) === true,
+    onBacklog: (exists) => handshakes.onAcceptBacklog(exists),
     reportLimit,
   })
   return {
     address: listener.address,
     close: () => listener.close(),
     prepare: () => (protocols?.snapshots.size ? 'a snapshot is being saved or restored' : undefined),
+    waitingHandshakes: () => handshakes.waiting,
     open(handlers) {
       isServerAddress = handlers.isServerAddress
-      protocols = new ProtocolSwitch({ ...deps, ...handlers, reportLimit, release })
+      hasIdleServer = handlers.hasIdleServer
+      protocols = new ProtocolSwitch({ ...deps, ...handlers, handshakes, reportLimit, release })
       for (const conn of early.splice(0)) protocols.serve(conn)
     },
   }
 }
 
 interface SwitchDeps extends ServerPortDeps {
+  handshakes: HandshakeQueue
   reportLimit: ReportLimit
   /** Called when a TCP connection has closed. */
   release(conn: Conn): void
@@ -209,14 +216,12 @@ class ProtocolSwitch {
   readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder' | 'callers' | 'denials' | 'host'>
   readonly #validators = new Validators()
   readonly #transfers: Transfers
-  readonly #handshakes: Admission
   readonly #scheduler: Scheduler
 
   constructor(deps: SwitchDeps) {
     const { host, log, limits, reportLimit } = deps
     this.#deps = deps
     this.#scheduler = host.scheduler
-    this.#handshakes = new Admission(host, HANDSHAKES)
     const encoder = new ReplyEncoder(host)
     this.#calls = {
       log,
@@ -254,6 +259,7 @@ class ProtocolSwitch {
         if (secured === undefined && this.#isTls(chunk[0]!)) {
           // Node.js sizes a TLS socket's lasting input buffer by the bytes that it starts with, or else takes 64 KiB.
           if (chunk.length === 1) tlsByte = chunk
+          else if (chunk[0] === PREAMBLE) inner = this.#upgradeWhenAdmitted(conn, chunk, from, forgetHandshake)
           else inner = this.#upgradeToTls(conn, chunk, from, forgetHandshake)
           return
         }
@@ -279,12 +285,13 @@ class ProtocolSwitch {
   #isTls(byte: number): boolean {
     const { tls, bootstrap } = this.#deps
     if (tls === undefined) return false
-    return byte === TLS || (byte === BOOTSTRAP_TLS && bootstrap !== undefined) || (byte > BYTE_MAX && tls.nativeTls)
+    if (byte === TLS || byte === PREAMBLE) return true
+    return (byte === BOOTSTRAP_TLS && bootstrap !== undefined) || (byte > BYTE_MAX && tls.nativeTls)
   }
 
   /** @returns the handler for the remaining events of the plain connection */
   #upgradeToTls(conn: Conn, chunk: Uint8Array, from: string, onSettled: () => void): ConnHandler {
-    const { tls, isServerAddress, reportLimit } = this.#deps
+    const { tls, isServerAddress, handshakes } = this.#deps
     let hello = chunk
     const secure = () => this.#secure(tls!, conn, hello, from).catch(this.#closing(conn, from)).finally(onSettled)
     conn.deadline(null)
@@ -292,13 +299,7 @@ class ProtocolSwitch {
       void secure()
       return IGNORE
     }
-    const client = conn.remote.host
-    const refuse = () => {
-      reportLimit(HANDSHAKE_BACKLOG, { client })
-      return new Error(HANDSHAKE_BACKLOG.message)
-    }
-    const start = () => void secure().finally(leave)
-    const leave = this.#handshakes.enter(start, { source: client, refuse }, () => conn.destroy())
+    const leave: Leave = handshakes.add(conn, () => void secure().finally(leave))
     // The connection is read while it waits, so that a client that gives up costs no handshake.
     return {
       data(rest) {
@@ -307,6 +308,35 @@ class ProtocolSwitch {
       },
       end: () => conn.destroy(),
       close: leave,
+    }
+  }
+
+  /** Like `#upgradeToTls`, for a client that sends the byte of TLS and its hello only once it is admitted. */
+  #upgradeWhenAdmitted(conn: Conn, preamble: Uint8Array, from: string, onSettled: () => void): ConnHandler {
+    const { host, limits, tls, handshakes, reportLimit } = this.#deps
+    /** Undefined until it is admitted. */
+    let hello: Uint8Array | undefined
+    const start = () => {
+      hello = new Uint8Array()
+      conn.deadline(limits.handshakeMs > 0 ? host.now() + limits.handshakeMs : null)
+    }
+    conn.deadline(null)
+    const purpose = preamble[1] === RPC_TYPES['consul/rpc-grpc'] ? 'streams' : 'calls'
+    const leave = handshakes.addWithNotices(conn, start, purpose)
+    if (preamble.length > 2) conn.destroy()
+    return {
+      data: (received) => {
+        hello &&= Buffer.concat([hello, received])
+        if (hello?.[0] !== TLS) conn.destroy()
+        else if (hello.length > 1)
+          void this.#secure(tls!, conn, hello, from).catch(this.#closing(conn, from)).finally(onSettled).finally(leave)
+      },
+      end: () => conn.destroy(),
+      close(error) {
+        const hasTimedOut = error !== undefined && codeOf(error) === 'ETIMEDOUT'
+        if (hasTimedOut && hello?.length === 0) reportLimit(HANDSHAKE_TIMEOUT, { client: conn.remote.host })
+        leave()
+      },
     }
   }
 

@@ -5,11 +5,14 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { makeLog } from '../../../base/logging/log.ts'
 import { HANDSHAKES } from '../../../host/admission.ts'
-import type { Host } from '../../../host/host.ts'
+import type { Conn, Host } from '../../../host/host.ts'
 import { nodeHost } from '../../../host/node.ts'
 import { withScheduler } from '../../../host/scheduler.ts'
 import type { SecureConn } from '../../../host/tls/secure-conn.ts'
 import { bindServerPort } from './accept.ts'
+import { HandshakeQueue, SLOTS_MIN, SLOTS_WHILE_ACCEPTING } from './handshake-queue.ts'
+import { RPC_TYPES } from './protocols.ts'
+import { PREAMBLE, REPLY } from './queued-dial.ts'
 
 const TLS = 3
 const HANDSHAKE_RECORD = 22
@@ -66,7 +69,14 @@ async function openPort(t: TestContext) {
     sockets.at(-1)!.write(Uint8Array.of(TLS, HANDSHAKE_RECORD))
     while (lookups < expected) await tick()
   }
-  return { dial, handshakes, hellos, peer, sockets, timers, clock }
+  /** @returns the socket, and the server's first byte */
+  async function dialWithPreamble(): Promise<[Socket, number]> {
+    const socket = connect(port.address.port, '127.0.0.1').on('error', () => {})
+    sockets.push(socket)
+    socket.write(Uint8Array.of(PREAMBLE, RPC_TYPES['consul/rpc-multi']))
+    return [socket, (await once(socket, 'data'))[0][0]]
+  }
+  return { port, dial, dialWithPreamble, handshakes, hellos, peer, sockets, timers, clock }
 }
 
 test("clients' TLS handshakes run a few at a time, and a server's does not wait", { timeout: 60_000 }, async (t) => {
@@ -108,4 +118,59 @@ test('a client keeps its place for a minute, with all of its hello, unless it gi
   for (const { at, run } of [...timers]) if (at <= clock.now) run()
   while (handshakes.length === HANDSHAKES.slots) await tick()
   assert.deepEqual(hellos.slice(HANDSHAKES.slots), [[HANDSHAKE_RECORD, 3, 1]])
+})
+
+test('a client with the preamble starts its handshake when it is admitted', { timeout: 60_000 }, async (t) => {
+  const { port, dial, dialWithPreamble, handshakes, hellos } = await openPort(t)
+  const [first, firstReply] = await dialWithPreamble()
+  assert.equal(firstReply, REPLY.admitted)
+  first.write(Uint8Array.of(TLS, HANDSHAKE_RECORD, 3))
+  while (handshakes.length === 0) await tick()
+  assert.deepEqual(hellos, [[HANDSHAKE_RECORD, 3]])
+  for (let i = 1; i < HANDSHAKES.slots; i++) await dial()
+  while (handshakes.length < HANDSHAKES.slots) await tick()
+  const [second, notice] = await dialWithPreamble()
+  assert.deepEqual([notice, port.waitingHandshakes()], [5, 1])
+  handshakes[0]!(new Error('bad certificate'))
+  assert.deepEqual([...(await once(second, 'data'))[0]], [REPLY.admitted])
+})
+
+test('the preamble leads to TLS only, and not before its turn', { timeout: 60_000 }, async (t) => {
+  const { port, dial, dialWithPreamble, handshakes } = await openPort(t)
+  const [plaintext] = await dialWithPreamble()
+  plaintext.write(Uint8Array.of(RPC_TYPES['consul/rpc-multi'], 0))
+  await once(plaintext, 'close')
+  for (let i = 0; i < HANDSHAKES.slots; i++) await dial()
+  while (handshakes.length < HANDSHAKES.slots) await tick()
+  const [early] = await dialWithPreamble()
+  early.write(Uint8Array.of(TLS, HANDSHAKE_RECORD))
+  await once(early, 'close')
+  while (port.waitingHandshakes() > 0) await tick()
+  assert.equal(handshakes.length, HANDSHAKES.slots)
+})
+
+test('fewer handshakes run while connections wait to be accepted, or ticks are long', () => {
+  const tasks: (() => void)[] = []
+  const scheduler = { isCatchingUp: false, defer: (_: string, run: () => void) => tasks.push(run) }
+  const queue = new HandshakeQueue({ host: { now: () => 0, wake: () => () => {}, scheduler } } as never)
+  const running: (() => void)[] = []
+  queue.onAcceptBacklog(true)
+  for (let n = 0; n < 200; n++) {
+    const leave = queue.add({ remote: { host: String(n) } } as Conn, () => running.push(leave))
+  }
+  /** @returns how many run after so many have ended */
+  function finish(count: number): number {
+    for (let left = count; left >= 0; left--) {
+      while (tasks.length > 0) tasks.shift()!()
+      if (left > 0) running.shift()!()
+    }
+    return running.length
+  }
+  assert.equal(finish(5), SLOTS_WHILE_ACCEPTING)
+  queue.onAcceptBacklog(false)
+  assert.equal(finish(5), HANDSHAKES.slots)
+  scheduler.isCatchingUp = true
+  assert.equal(finish(40), SLOTS_MIN)
+  scheduler.isCatchingUp = false
+  assert.equal(finish(5), HANDSHAKES.slots)
 })

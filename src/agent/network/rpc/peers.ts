@@ -158,7 +158,11 @@ class Connection implements Watched {
   }
 
   async #dial(host: PeersHost, timeoutMs: Millis): Promise<void> {
-    const conn = await dialServer(host, parseHostPort(this.#server.address), 'consul/rpc-grpc', timeoutMs)
+    const onNotice = (nextMs: Millis) => {
+      if (!this.#isAbandoned) this.watchdog.onNotice(nextMs)
+      return !this.#isAbandoned
+    }
+    const conn = await dialServer(host, parseHostPort(this.#server.address), 'consul/rpc-grpc', timeoutMs, onNotice)
     if (this.#isAbandoned) return conn.destroy()
     this.#conn = new PacedConn(conn, host.scheduler, RECEIVING, () => this.watchdog.onHeard())
     this.#peer = host.openHttp2?.(this.#conn) ?? openHttp2(host, this.#conn)

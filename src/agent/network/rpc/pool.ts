@@ -10,8 +10,8 @@ import type { Address, Cancel, Conn, Host } from '../../../host/host.ts'
 import { Abandoned } from '../../../host/net/abandoned.ts'
 import { dialErrorMessage } from '../../../host/net/dial-error.ts'
 import { PacedConn } from '../../../host/net/paced-conn.ts'
-import { Paths, type PathTiming } from '../../../host/net/paths.ts'
-import { SilentConnection, Watchdog, type Watched } from '../../../host/net/watchdog.ts'
+import { Paths, type PathTiming, PROBE_MS } from '../../../host/net/paths.ts'
+import { IDLE_PROBE_MS, SilentConnection, Watchdog, type Watched } from '../../../host/net/watchdog.ts'
 import { flushingTimers } from '../../../host/scheduler.ts'
 import { isRepeatable } from '../../../model/method-traits.ts'
 import type { QueryOptions } from '../../../model/query.ts'
@@ -52,6 +52,11 @@ export interface CallOptions {
   /** Aborts the call, which then rejects. */
   signal?: CancelSignal | undefined
   timeoutMs?: Millis | undefined
+  /**
+   * For the probe that every agent sends. A busy server is pinged less and less often for its sake, and its timeout counts
+   * from the server's last notice that the handshake waits.
+   */
+  isPatient?: boolean
   condition?: Condition | undefined
   /** See `CallContext`. */
   age?: WatchAge | undefined
@@ -75,10 +80,15 @@ export interface Link {
   heardAt: Instant
   /** False during the dial. */
   isOpen: boolean
+  /** The dial waits for its handshake, and the server is not overdue with its notices. */
+  isQueued: boolean
   isSuspect: boolean
   /** See `PathTiming.slowness`. */
   slowness: number
 }
+
+/** `ignore`: the notice does not end the silence, so the calls turn to another server. */
+export type QueuedDial = 'wait' | 'ignore' | 'give-up'
 
 type SuspectListener = (address: string, stage: 'stalled' | 'suspect') => void
 
@@ -113,6 +123,8 @@ export interface Pool extends ServerConnections {
   onSuspect(listener: SuspectListener): void
   /** Reports a server on which a blocking query waits whose caller needs a more recent age. */
   onOldWatch(listener: (address: string) => void): void
+  /** Sets what a dial does at each notice that its handshake waits. By default it waits. */
+  onQueued(decide: (address: string, hasCalls: boolean) => QueuedDial): void
   stop(): void
 }
 
@@ -139,6 +151,7 @@ export function makePool(
   const paths = host.paths ?? new Paths()
   const suspectListeners: SuspectListener[] = []
   let onOldWatch: ((address: string) => void) | undefined
+  let onQueued: Parameters<Pool['onQueued']>[0] = () => 'wait'
   let stopped = false
   let seq = 0
   let cancelReap: Cancel | undefined
@@ -165,9 +178,19 @@ export function makePool(
   async function dial(connection: Connection): Promise<void> {
     const { address } = connection
     let to: Address = { host: address, port: 0 }
+    const onNotice = (nextMs: Millis) => {
+      const current = connections.get(address)
+      if (stopped || current?.mux !== undefined) return false
+      // Once admitted, it serves whichever calls are waiting. Before, it must not hold a second place in the queue.
+      if (current !== connection) return nextMs === 0 && current !== undefined
+      const action = nextMs === 0 && !connection.wasQueued ? 'wait' : onQueued(address, connection.hasUrgentCalls())
+      connection.wasQueued ||= nextMs > 0
+      if (action === 'wait' || nextMs === 0) connection.onNotice(nextMs)
+      return action !== 'give-up'
+    }
     try {
       to = parseHostPort(address)
-      const conn = await dialServer(host, to, 'consul/rpc-multi')
+      const conn = await dialServer(host, to, 'consul/rpc-multi', undefined, onNotice)
       const current = stopped ? undefined : (connections.get(address) ?? add(address))
       if (current === undefined || current.mux !== undefined) conn.destroy()
       else current.open(conn)
@@ -243,7 +266,7 @@ export function makePool(
     },
     repeatDial(address) {
       const connection = connections.get(address)
-      if (connection !== undefined && connection.mux === undefined) void dial(connection)
+      if (connection !== undefined && connection.mux === undefined && !connection.link().isQueued) void dial(connection)
     },
     watchedAt: (address) => connections.get(address)?.watchedAt(),
     evict: (address) => connections.get(address)?.evict(),
@@ -252,6 +275,9 @@ export function makePool(
     onSuspect: (listener) => void suspectListeners.push(listener),
     onOldWatch(listener) {
       onOldWatch = listener
+    },
+    onQueued(decide) {
+      onQueued = decide
     },
     stop() {
       stopped = true
@@ -278,6 +304,8 @@ class Connection implements StreamOwner, Watched {
   usedAt: Instant
   /** The start of the last silence in which the server was dialed again. */
   redialedAfter: Instant | undefined
+  /** The server has said that the handshake must wait. */
+  wasQueued = false
   readonly onStall: () => void
   readonly onSuspect: () => void
   readonly #host: PoolHost
@@ -286,6 +314,11 @@ class Connection implements StreamOwner, Watched {
   readonly #onClose: () => void
   readonly #calls = new InFlightSet<PendingCall>()
   #blockingCalls = 0
+  #patientCalls = 0
+  /** When the last of those was made. */
+  #patientAt: Instant = 0
+  /** When the server last said that the handshake waits, or may start. */
+  #noticeAt: Instant = Number.NEGATIVE_INFINITY
 
   constructor(
     host: PoolHost,
@@ -324,16 +357,22 @@ class Connection implements StreamOwner, Watched {
     seq: number,
     method: Method,
     args: unknown,
-    { signal, timeoutMs, condition, writeId }: CallOptions,
+    { signal, timeoutMs, isPatient, condition, writeId }: CallOptions,
   ): Promise<unknown> {
     const host = this.#host
     const blocks = Boolean((args as QueryOptions).MinQueryIndex) || method === 'ACL.WatchChanges'
     return new Promise((resolve, reject) => {
       const abort = () => this.#fail(call, 'request canceled')
-      const cancel =
-        timeoutMs === undefined ? undefined : host.wake(host.now() + timeoutMs, () => this.#fail(call, 'i/o timeout'))
+      const expire = () => {
+        const at = this.#noticeAt + timeoutMs!
+        if (isPatient && host.now() < at) cancel = host.wake(at, expire)
+        else this.#fail(call, 'i/o timeout')
+      }
+      let cancel = timeoutMs === undefined ? undefined : host.wake(host.now() + timeoutMs, expire)
       const done = () => {
-        if (this.#calls.delete(call) && blocks) this.#blockingCalls--
+        const wasPending = this.#calls.delete(call)
+        if (wasPending && blocks) this.#blockingCalls--
+        if (wasPending && isPatient) this.#patientCalls--
         cancel?.()
         signal?.removeEventListener('abort', abort)
       }
@@ -355,9 +394,11 @@ class Connection implements StreamOwner, Watched {
       }
       signal?.addEventListener('abort', abort)
       // While an earlier call waits, the silence counts from the last bytes and not from this call.
-      const isOwed = this.awaits() === 'response'
+      const isOwed = this.awaits() === 'response' && this.patienceMs() === 0
       this.#calls.add(call)
       if (blocks) this.#blockingCalls++
+      if (isPatient) this.#patientCalls++
+      if (isPatient) this.#patientAt = host.now()
       if (!isOwed) this.#watchdog.onRequest()
       if (this.mux !== undefined) this.#send(call)
     })
@@ -366,6 +407,23 @@ class Connection implements StreamOwner, Watched {
   awaits(): 'response' | 'event' | undefined {
     if (this.#calls.size === 0) return undefined
     return this.mux === undefined || this.#calls.size > this.#blockingCalls ? 'response' : 'event'
+  }
+
+  /** The time between two pings triples while the server answers them, and owes nothing but patient calls. */
+  patienceMs(): Millis {
+    if (this.hasUrgentCalls() || this.#patientCalls === 0) return 0
+    const waitedMs = this.#watchdog.heardAt - this.#patientAt
+    return waitedMs < PROBE_MS ? 0 : Math.min(2 * waitedMs, IDLE_PROBE_MS)
+  }
+
+  onNotice(nextMs: Millis): void {
+    this.#noticeAt = this.#host.now()
+    this.#watchdog.onNotice(nextMs)
+  }
+
+  /** Whether a call waits that neither blocks nor is patient. */
+  hasUrgentCalls(): boolean {
+    return this.#calls.size > this.#blockingCalls + this.#patientCalls
   }
 
   probe(): void {
@@ -382,7 +440,9 @@ class Connection implements StreamOwner, Watched {
 
   link(): Link {
     const { heardAt, isSuspect } = this.#watchdog
-    return { heardAt, isOpen: this.mux !== undefined, isSuspect, slowness: this.#path.slowness(this.#host.now()) }
+    const isOpen = this.mux !== undefined
+    const isQueued = this.wasQueued && !isOpen && !isSuspect
+    return { heardAt, isOpen, isQueued, isSuspect, slowness: this.#path.slowness(this.#host.now()) }
   }
 
   evict(): void {

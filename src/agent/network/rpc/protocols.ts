@@ -4,6 +4,7 @@
  */
 import type { Millis } from '../../../base/text/units.ts'
 import type { Address, Conn, Host } from '../../../host/host.ts'
+import { NOTICE_MS_MAX, type Preamble, type QueueListener } from './queued-dial.ts'
 
 export const RPC_TYPES = {
   'consul/rpc-single': 0,
@@ -31,10 +32,13 @@ export type RpcTunnel = (to: Address, protocol: RpcProtocol) => Promise<Conn> | 
 
 export interface ServerDialer extends Pick<Host, 'dial'> {
   tunnel?: RpcTunnel | undefined
+  /** Like `dial`, with the preamble if the server knows it and TLS is used. Only client agents have it. */
+  dialQueued?(to: Address, timeoutMs: Millis | undefined, preamble: Preamble): Promise<Conn>
 }
 
 /**
  * @param timeoutMs of a direct connection, and again of its TLS handshake
+ * @param listener of the server's notices while the handshake waits, each of which begins that time again
  * @returns a connection, not yet opened, whose protocol has been selected
  */
 export async function dialServer(
@@ -42,10 +46,14 @@ export async function dialServer(
   to: Address,
   protocol: RpcProtocol,
   timeoutMs?: Millis,
+  listener?: QueueListener,
 ): Promise<Conn> {
   const tunneled = dialer.tunnel?.(to, protocol)
   if (tunneled !== undefined) return tunneled
-  const conn = await dialer.dial(to, timeoutMs)
-  conn.write(Uint8Array.of(RPC_TYPES[protocol]))
+  const protocolByte = RPC_TYPES[protocol]
+  const noticeMsMax = protocol === 'consul/rpc-grpc' ? NOTICE_MS_MAX.streams : NOTICE_MS_MAX.calls
+  const queued = listener && dialer.dialQueued?.(to, timeoutMs, { protocolByte, noticeMsMax, listener })
+  const conn = await (queued ?? dialer.dial(to, timeoutMs))
+  conn.write(Uint8Array.of(protocolByte))
   return conn
 }

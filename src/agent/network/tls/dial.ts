@@ -3,10 +3,13 @@
  * caller. The expected certificate name depends on the server's datacenter, which is looked up in gossip.
  */
 import { joinHostPort } from '../../../base/net/host-port.ts'
+import type { Millis } from '../../../base/text/units.ts'
 import type { SerfMember } from '../../../core/gossip/serf.ts'
 import { type ServerInfo, serverInfo } from '../../../core/gossip/servers.ts'
-import type { Host } from '../../../host/host.ts'
+import type { Address, Conn, Host } from '../../../host/host.ts'
 import { dialFrom } from '../../../host/net/source-address.ts'
+import type { ServerDialer } from '../rpc/protocols.ts'
+import { awaitAdmission, type Preamble, PreambleRefused } from '../rpc/queued-dial.ts'
 import type { AgentTls } from './tls.ts'
 
 /** Default timeout of the handshake, and of the dial before it. */
@@ -20,10 +23,19 @@ export interface PeersHostDeps {
   bindAddr: string
   /** The known members of all datacenters. Omit it to dial only this datacenter's servers. */
   members?(): readonly SerfMember[]
+  /** The servers of this datacenter. Set on a client agent, which may have to wait for its handshake. */
+  ownServers?(): readonly SerfMember[]
 }
 
 /** @returns a host whose `dial` is only for connections to servers */
-export function peersHost({ host, tls, datacenter, bindAddr, members }: PeersHostDeps): Host {
+export function peersHost({
+  host,
+  tls,
+  datacenter,
+  bindAddr,
+  members,
+  ownServers,
+}: PeersHostDeps): Host & ServerDialer {
   const dialLocal = dialFrom(host, bindAddr)
 
   function datacenterAt(address: string): string {
@@ -32,15 +44,30 @@ export function peersHost({ host, tls, datacenter, bindAddr, members }: PeersHos
     return target?.tags.dc ?? datacenter
   }
 
+  function knowsPreamble(to: Address): boolean {
+    const address = joinHostPort(to.host, to.port)
+    const servers = ownServers?.().flatMap((member) => serverInfo(member) ?? []) ?? []
+    return servers.some((server) => server.address === address && server.sendsNotices)
+  }
+
+  async function dial(to: Address, timeoutMs: Millis = HANDSHAKE_MS, preamble?: Preamble): Promise<Conn> {
+    const target = datacenterAt(joinHostPort(to.host, to.port))
+    const conn = await (target === datacenter ? dialLocal(to, timeoutMs) : host.dial(to, timeoutMs))
+    conn.deadline(host.now() + timeoutMs)
+    const secured = await tls.secure(conn, target, preamble && (() => awaitAdmission(host, conn, preamble, timeoutMs)))
+    conn.deadline(null)
+    return secured
+  }
+
   return {
     ...host,
-    async dial(to, timeoutMs = HANDSHAKE_MS) {
-      const target = datacenterAt(joinHostPort(to.host, to.port))
-      const conn = await (target === datacenter ? dialLocal(to, timeoutMs) : host.dial(to, timeoutMs))
-      conn.deadline(host.now() + timeoutMs)
-      const secured = await tls.secure(conn, target)
-      conn.deadline(null)
-      return secured
+    dial: (to, timeoutMs) => dial(to, timeoutMs),
+    dialQueued(to, timeoutMs, preamble) {
+      if (!knowsPreamble(to)) return dial(to, timeoutMs)
+      return dial(to, timeoutMs, preamble).catch((error: unknown) => {
+        if (!(error instanceof PreambleRefused)) throw error
+        return dial(to, timeoutMs)
+      })
     },
   }
 }

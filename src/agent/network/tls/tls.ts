@@ -72,9 +72,10 @@ export interface AgentTls {
   /**
    * Upgrades the connection to TLS if `verify_outgoing` is set.
    * @param datacenter the datacenter of the server
+   * @param admitted called only if there is a handshake, which then waits for it
    * @returns the connection to use. If verification fails, it closes the connection and rejects.
    */
-  secure(conn: Conn, datacenter: string): Promise<Conn>
+  secure(conn: Conn, datacenter: string, admitted?: () => Promise<void>): Promise<Conn>
   /** Like `secure`, for an agent without a certificate. The server accepts only bootstrap RPCs on such a connection. */
   secureBootstrap(conn: Conn, datacenter: string): Promise<Conn>
   /**
@@ -198,9 +199,10 @@ export async function openTls(
       }
       return forPeers.acceptor.accept(conn, first)
     },
-    async secure(conn, datacenter) {
-      const { verifyOutgoing, verifyServerHostname } = current.rpc
-      if (!verifyOutgoing) return conn
+    async secure(conn, datacenter, admitted) {
+      if (!current.rpc.verifyOutgoing) return conn
+      if (admitted !== undefined) await admitted()
+      const { verifyServerHostname } = current.rpc
       conn.write(TLS)
       const secured = await current.contexts!.dialer.connect(
         conn,

@@ -14,6 +14,7 @@ import type { Index } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
 import type { HealthSubject } from '../../../core/store/catalog/health-updates.ts'
 import type { Store } from '../../../core/store/store.ts'
+import { HANDSHAKES } from '../../../host/admission.ts'
 import type { Cancel, Conn, ConnHandler, Drainable, Host } from '../../../host/host.ts'
 import {
   type HealthTopic,
@@ -202,6 +203,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       const outgoing = Token === token ? message : encode(subscribeRequest, { ...request, Token })
       return forwarding.forward(call, request, outgoing)
     }
+    const servedAt = request.ViewAgeMs ? host.now() - request.ViewAgeMs : undefined
     const source = await sourceOf(request)
     await catchUp.reach(clientIndex)
     log.trace('new subscription', {
@@ -222,6 +224,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       since,
       isConsulAgent: !request.WatchID,
       unchangedSince: unchangedSince(resolved, store),
+      servedAt,
     }
     const unsubscribe = source.subscribe(access, subscriber, clientIndex)
     const stopWatchingToken = guardPermissions(resolved, subscriber, {
@@ -244,11 +247,19 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     }
   }
 
-  const server = lazyGrpcServer(host, log, async () => {
+  async function loadOptions() {
     const methods = new Map<string, GrpcMethod<FramedCall>>(Object.entries(await deps.forwardedMethods()))
     methods.set(SUBSCRIBE_PATH, oneRequest(REQUEST_BYTES_MAX, subscribe))
-    return { host, meters, limits: LIMITS, methodAt: (path) => methods.get(path) ?? unaryMethodAt(path, deps.limited) }
-  })
+    return {
+      host,
+      meters,
+      limits: LIMITS,
+      methodAt: (path: string) => methods.get(path) ?? unaryMethodAt(path, deps.limited),
+    }
+  }
+
+  // A connection that has had its handshake must not wait again: its agent would take that for silence.
+  const server = lazyGrpcServer(host, log, loadOptions, HANDSHAKES.slots)
   return {
     accept: server.accept,
     markOf: (id) => probed.get(id)?.mark(),
