@@ -192,7 +192,12 @@ export async function startDatacenter(
   const workload = new Workload(size)
   const crowd = await Promise.all(
     Array.from({ length: realClients }, (_, n) =>
-      makeClient(`real-${n + 1}`, { ...settings, bind_addr: realClientAddress(n) }),
+      makeClient(`real-${n + 1}`, {
+        ...settings,
+        bind_addr: realClientAddress(n),
+        // An agent begins with the first server that it hears of.
+        retry_join: [settings.retry_join[n % SERVERS]],
+      }),
     ),
   )
   const watching = disposables.adopt(new RealClients(crowd, workload), stop)

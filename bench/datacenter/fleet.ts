@@ -9,6 +9,8 @@ import type { ShardCommand, ShardMessage, ShardSettings, ShardStatus } from './s
 
 /** An agent has four descriptors, and more while it changes servers. A process may be limited to 20,000. */
 const AGENTS_PER_SHARD = 2500
+/** A single one would be too slow for the deadlines of its agents while a core is idle. */
+const SHARDS_MIN = 2
 
 interface Shard {
   child: ChildProcess
@@ -19,11 +21,11 @@ interface Shard {
 export class Fleet {
   readonly #shards: Shard[] = []
 
-  /** @param shards defaults to as few as the descriptors allow */
+  /** @param shards defaults to as few as the descriptors allow, but two */
   static async start(
     disposables: Disposables,
     settings: Omit<ShardSettings, 'shard' | 'shards'>,
-    shards = Math.ceil(settings.size.agents / AGENTS_PER_SHARD),
+    shards = Math.max(Math.ceil(settings.size.agents / AGENTS_PER_SHARD), SHARDS_MIN),
   ): Promise<Fleet> {
     const fleet = new Fleet()
     for (let shard = 0; shard < shards; shard++) fleet.#fork(disposables)

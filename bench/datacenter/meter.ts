@@ -46,6 +46,7 @@ export interface Figures {
   missedProbes: number
   /** Of the servers that run at the end; 0 for Consul. */
   fullCollections: number
+  allocatedBytes: number
   counts: Counts
   /** Of Proconsul's real client agents in the crowd. */
   realWork?: RepeatedWork
@@ -69,6 +70,7 @@ export class Meter {
   #peakMb = 0
   #strayViews = 0
   #fullCollections = 0
+  #allocatedBytes = 0
   #realLossesBefore = 0
 
   /** @param profilePrefix if set, `PREFIX.AGENT.cpuprofile` and `.txt` are written for each agent */
@@ -114,6 +116,7 @@ export class Meter {
       strayViews: Math.max(strayViews, this.#strayViews),
       missedProbes: missedProbes - before.missedProbes,
       fullCollections: this.#fullCollections,
+      allocatedBytes: this.#allocatedBytes,
       counts: countsOf((name) => counts[name] - before.counts[name]),
       realWork: await this.#realWork(),
       generatorCpuSeconds,
@@ -158,8 +161,11 @@ export class Meter {
     const base = this.#profilePrefix && `${this.#profilePrefix}.${agent.name}`
     const reply = await agent.probe({ kind: 'stop', profileFile: base && `${base}.cpuprofile` })
     if (reply === undefined) return
-    const { pause, collectingShare, fullCollections } = reply
-    if (agent !== this.#datacenter.client) this.#fullCollections += fullCollections
+    const { pause, collectingShare, fullCollections, allocatedBytes } = reply
+    if (agent !== this.#datacenter.client) {
+      this.#fullCollections += fullCollections
+      this.#allocatedBytes += allocatedBytes
+    }
     if (base !== undefined) writeSummary(base, pause, this.#datacenter.workload.agents)
     const key = agent === this.#datacenter.client ? 'clientPause' : 'pause'
     if (pause.cpuMs <= (this.#pauses[key]?.cpuMs ?? 0)) return

@@ -8,6 +8,7 @@ import { writeFileSync } from 'node:fs'
 import type { Session } from 'node:inspector/promises'
 import type { Socket } from 'node:net'
 import { constants, PerformanceObserver } from 'node:perf_hooks'
+import { getHeapStatistics } from 'node:v8'
 import { isMainThread } from 'node:worker_threads'
 
 export interface Pause {
@@ -23,6 +24,8 @@ export interface ProbeReply {
   /** The part of that pause's elapsed time that garbage collections took. */
   collectingShare: number
   fullCollections: number
+  /** On the main thread's heap. */
+  allocatedBytes: number
   /** Counted from the first `start` with `rpcPorts` on. */
   dials: number
   subscriptions: number
@@ -41,6 +44,7 @@ const NO_PAUSE: Pause = { fromMs: 0, toMs: 0, cpuMs: 0 }
 
 let longest = NO_PAUSE
 let fullCollections = 0
+let allocatedBefore = 0
 let requests = { dials: 0, subscriptions: 0 }
 let isCounting = false
 /** The garbage collections since the previous command. */
@@ -83,7 +87,9 @@ async function handle(command: ProbeCommand): Promise<ProbeReply> {
   const { fromMs, toMs } = longest
   const inPause = collections.filter(({ atMs }) => atMs >= fromMs && atMs < toMs)
   const collectingShare = inPause.reduce((share, { ms }) => share + ms / (toMs - fromMs), 0)
-  const reply = { pause: longest, collectingShare, fullCollections, ...requests }
+  const allocatedBytes = getHeapStatistics().total_allocated_bytes - allocatedBefore
+  const reply = { pause: longest, collectingShare, fullCollections, allocatedBytes, ...requests }
+  allocatedBefore += allocatedBytes
   if (command.kind === 'start' && command.rpcPorts !== undefined && !isCounting) countRequests(command.rpcPorts)
   if (command.kind === 'start') tickEvery(command.isIdle ? IDLE_TICK_MS : TICK_MS)
   if (command.kind === 'start' && command.profiles) {

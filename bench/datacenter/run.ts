@@ -15,8 +15,12 @@ import { measure, type Row } from './measure.ts'
 import { checkoutProduct, consulProduct } from './products.ts'
 import { comparisonTable, growthTable, LEGEND, notesOf, type Run, runTable } from './report.ts'
 import { SCENARIOS, selectScenarios } from './scenarios.ts'
+import type { AgentKind } from './shard-messages.ts'
 import { stormGrowthTable, stormTables } from './storm-report.ts'
 import { Workload } from './workload.ts'
+
+/** With more, the generator itself misses its agents' deadlines, and never recovers. */
+const OWN_AGENTS_PER_CORE = 1500
 
 const HELP = `Usage: npm run bench -- datacenter [OPTIONS]
 
@@ -27,7 +31,9 @@ Measures three secured servers with simulated agents; also Consul 1.16.4, if REA
   --only A,B           scenarios to run, after their prerequisites (default: all)
   --preload            write the instances in transactions before the agents join, which shortens a large run
   --product NAME       proconsul or consul (default: both)
-  --patient            simulate Consul's client agents also against Proconsul, as during a migration
+  --patient            Proconsul's agents never take a server for silent, which shows what their deadlines cost
+  --consul-agents      simulate Consul's client agents also against Proconsul, as during a migration. This is the
+                       default with over ${OWN_AGENTS_PER_CORE} agents per core
   --real-agents N      real client agents in the crowd, each with three watches and a session (0)
   --cpu-quota N        percent of a core for each server after a failure (no limit; at least ${QUOTA_PERCENT_MIN}); needs root
   --growth             also run at a tenth of the size, and print the ratios
@@ -52,6 +58,7 @@ const { values } = parseArgs({
     preload: { type: 'boolean', default: false },
     product: { type: 'string' },
     patient: { type: 'boolean', default: false },
+    'consul-agents': { type: 'boolean', default: false },
     'real-agents': { type: 'string' },
     'cpu-quota': { type: 'string' },
     growth: { type: 'boolean', default: false },
@@ -86,6 +93,13 @@ function printProgress({ id, figures, error }: Row): void {
   console.error(`  ${id}: ${[cost, error].filter(Boolean).join('; ')}`)
 }
 
+/** All sizes of one command have the same kind, so that they can be compared. */
+function agentKindFor({ name }: Product): AgentKind {
+  const isAffordable = Number(values.agents) <= OWN_AGENTS_PER_CORE * availableParallelism()
+  if (name !== 'Proconsul' || values['consul-agents'] || !isAffordable) return 'consul'
+  return values.patient ? 'patient' : 'proconsul'
+}
+
 function optionalInteger(name: 'real-agents' | 'cpu-quota'): number | undefined {
   const value = values[name]
   return value === undefined ? undefined : positiveInteger(name, value)
@@ -93,12 +107,12 @@ function optionalInteger(name: 'real-agents' | 'cpu-quota'): number | undefined 
 
 async function runOne(product: Product, agents: number): Promise<Run> {
   const size = { agents, watched: positiveInteger('watched', values.watched) }
-  console.error(`${product.name}, ${agents} agents`)
+  console.error(`${product.name}, ${agents} agents of the kind "${agentKindFor(product)}"`)
   const rows = await measure({
     product,
     size,
     isPreloaded: values.preload,
-    agentKind: values.patient ? 'consul' : undefined,
+    agentKind: agentKindFor(product),
     realClients: optionalInteger('real-agents'),
     cpuQuota: optionalInteger('cpu-quota'),
     scenarios: selectScenarios(values.only?.split(',')),
@@ -140,5 +154,7 @@ async function main(): Promise<void> {
   if (runs.some(({ rows }) => rows.some(({ error }) => error !== undefined))) process.exitCode = 1
 }
 
+// Each real agent's folder is removed at the exit.
+process.setMaxListeners(0)
 if (values.help) console.log(HELP)
 else await main()

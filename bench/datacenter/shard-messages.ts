@@ -2,7 +2,8 @@
 import type { Counts } from './counts.ts'
 import type { Size, Stage } from './workload.ts'
 
-export type AgentKind = 'proconsul' | 'consul'
+/** `patient`: Proconsul's, but they never take a server for silent. */
+export type AgentKind = 'proconsul' | 'patient' | 'consul'
 
 export interface ServerPorts {
   rpc: number

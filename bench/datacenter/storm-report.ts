@@ -40,6 +40,7 @@ export function stormTables(run: Run): Table[] {
   const own = measured(run).map(({ title, figures }) => [
     title,
     ...OWN.map((name) => perAgent(figures.counts[name])),
+    perAgent(figures.allocatedBytes / 1000),
     perAgent(1000 * figures.cpuSeconds),
     ownCpuMs(run, figures)?.toFixed(2) ?? `needs ${BACKGROUND}`,
     perAgent(1000 * figures.generatorCpuSeconds),
@@ -49,7 +50,7 @@ export function stormTables(run: Run): Table[] {
     ...OTHER.map((name) => String(figures.counts[name])),
     String(figures.fullCollections),
   ])
-  const cpu = ['CPU, ms', 'less background', 'generator CPU, ms']
+  const cpu = ['allocated, kB', 'CPU, ms', 'less background', 'generator CPU, ms']
   return [
     [[`${titleOf(run)}: per agent`, ...Object.values(OWN_COUNTS), ...cpu], ...own],
     [['background work meanwhile, in all', ...Object.values(BACKGROUND_COUNTS), 'full collections'], ...background],

@@ -23,5 +23,6 @@ export async function prepareClients(settings: ShardSettings): Promise<MakeClien
   const options = { ...config.tls.internalRpc.options, ...settings.tls }
   const internalRpc = { ...config.tls.internalRpc, options, verifyOutgoing: true }
   const tls = await openTls({ ...config, tls: { ...config.tls, internalRpc } })
-  return (deps, servers) => proconsulClient({ ...deps, config, tls, agents: settings.size.agents, servers })
+  const common = { config, tls, agents: settings.size.agents, isPatient: settings.agentKind === 'patient' }
+  return (deps, servers) => proconsulClient({ ...deps, ...common, servers })
 }

@@ -22,7 +22,7 @@ import { silentLog as log } from '../../../src/base/logging/log.ts'
 import { shuffle } from '../../../src/base/random.ts'
 import type { MemberEventKind, SerfMember } from '../../../src/core/gossip/roster.ts'
 import type { Host } from '../../../src/host/host.ts'
-import { Paths } from '../../../src/host/net/paths.ts'
+import { Paths, PathTiming } from '../../../src/host/net/paths.ts'
 import { nodeHost } from '../../../src/host/node.ts'
 import { countCall, DialCounter } from '../counts.ts'
 import { agentToken, nodeAddress } from '../workload.ts'
@@ -36,8 +36,32 @@ export interface ProconsulClientDeps extends ClientDeps {
   tls: PeersHostDeps['tls']
   /** The datacenter's size. */
   agents: number
+  /** It waits for a silent connection without a limit. */
+  isPatient: boolean
   /** What gossip knows of the servers now. */
   servers(): SerfMember[]
+}
+
+const HOUR_MS = 3_600_000
+
+class PatientTiming extends PathTiming {
+  override get stallMs() {
+    return HOUR_MS
+  }
+
+  override get suspectMs() {
+    return HOUR_MS
+  }
+
+  override timeoutMs() {
+    return HOUR_MS
+  }
+}
+
+class PatientPaths extends Paths {
+  override to(): PathTiming {
+    return new PatientTiming()
+  }
 }
 
 type MemberListener = (event: MemberEventKind, member: SerfMember) => void
@@ -48,7 +72,7 @@ export function proconsulClient(deps: ProconsulClientDeps): Client {
   const disposables = new Disposables()
   const listeners: MemberListener[] = []
   const pools = gossipPools(deps, listeners)
-  const ownHost = { ...NODE_HOST, paths: new Paths() }
+  const ownHost = { ...NODE_HOST, paths: deps.isPatient ? new PatientPaths() : new Paths() }
   const host = countingDials(ownHost, deps, new DialCounter('rpc'))
   const pool = disposables.adopt(countingCalls(makePool(host, CLIENT_POOL)), stop)
   const routing = { host, pools, datacenter, holdMs: config.rpcHoldTimeout, pool, log }
@@ -94,7 +118,7 @@ function gossipPools({ agents, servers }: ProconsulClientDeps, listeners: Member
   } as unknown as Pools
 }
 
-function countingDials(host: Host, { agent, config, tls }: ProconsulClientDeps, counter: DialCounter): Host {
+function countingDials(host: Host, { agent, config, tls, servers }: ProconsulClientDeps, counter: DialCounter): Host {
   const secure: typeof tls.secure = (...args) => {
     const onEnd = counter.onConnected()
     const securing = tls.secure(...args)
@@ -104,7 +128,13 @@ function countingDials(host: Host, { agent, config, tls }: ProconsulClientDeps, 
     )
     return securing
   }
-  return peersHost({ host, tls: { secure }, datacenter: config.datacenter, bindAddr: nodeAddress(agent) })
+  return peersHost({
+    host,
+    tls: { secure },
+    datacenter: config.datacenter,
+    bindAddr: nodeAddress(agent),
+    ownServers: servers,
+  })
 }
 
 function countingCalls(pool: Pool): Pool {
