@@ -29,7 +29,7 @@ export interface AdmissionLimits {
   /** While the weights of the waiting work sum to more, the oldest is refused. It may change. */
   readonly waitingWeightMax?: number
   /** Where work is started; by default `admission`. */
-  readonly lane?: 'requests'
+  readonly lane?: 'requests' | 'reconnects'
   /** A further condition, which is polled. It may be false only while that lane has other tasks. */
   hasRoom?(): boolean
 }
@@ -58,7 +58,7 @@ export interface AdmissionHost {
   now(): Instant
   /** Without it, leases and deadlines are checked only as work comes and goes. */
   wake?(at: Instant, run: () => void): () => void
-  scheduler: { defer(lane: 'admission' | 'requests' | 'refusals', run: () => void): void }
+  scheduler: { defer(lane: 'admission' | 'requests' | 'reconnects' | 'refusals', run: () => void): void }
 }
 
 interface Ticket {

@@ -43,6 +43,8 @@ export type Lane =
   | 'watches'
   | 'streams'
   | 'admission'
+  /** The handshakes and subscriptions of client agents. Among the admissions, each would delay a call that waits. */
+  | 'reconnects'
   | 'refusals'
   | 'xds'
   | 'peering'

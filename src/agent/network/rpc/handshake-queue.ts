@@ -74,7 +74,7 @@ export class HandshakeQueue extends Admission {
   #progress: { since: Instant; admissions: number } | undefined = { since: 0, admissions: 0 }
 
   constructor(deps: HandshakeQueueDeps) {
-    const limits = { ...HANDSHAKES }
+    const limits = { ...HANDSHAKES, lane: 'reconnects' as const }
     super(deps.host, limits)
     this.#deps = deps
     this.#limits = limits
@@ -161,7 +161,7 @@ export class HandshakeQueue extends Admission {
     this.#cancelRound = this.#waiters.size === 0 ? undefined : host.wake(host.now() + ROUND_MS, this.#runRound)
   }
 
-  /** It continues in the lane of refusals, since that of admissions is long when notices are needed. */
+  /** It continues in the lane of refusals, since that of the handshakes is long when notices are needed. */
   readonly #runRound = (): void => {
     const { host } = this.#deps
     const now = host.now()

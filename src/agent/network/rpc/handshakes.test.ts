@@ -4,10 +4,10 @@ import { connect, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { makeLog } from '../../../base/logging/log.ts'
-import { HANDSHAKES } from '../../../host/admission.ts'
+import { Admission, HANDSHAKES } from '../../../host/admission.ts'
 import type { Conn, Host } from '../../../host/host.ts'
 import { nodeHost } from '../../../host/node.ts'
-import { withScheduler } from '../../../host/scheduler.ts'
+import { NODE_LOOP, SLICE_MS, withScheduler } from '../../../host/scheduler.ts'
 import type { SecureConn } from '../../../host/tls/secure-conn.ts'
 import { bindServerPort } from './accept.ts'
 import { HandshakeQueue, SLOTS_MIN, SLOTS_WHILE_ACCEPTING } from './handshake-queue.ts'
@@ -173,4 +173,21 @@ test('fewer handshakes run while connections wait to be accepted, or ticks are l
   assert.equal(finish(40), SLOTS_MIN)
   scheduler.isCatchingUp = false
   assert.equal(finish(5), HANDSHAKES.slots)
+})
+
+test('calls that wait for admission get whole slices, and do not alternate with handshakes', async () => {
+  let now = 0
+  const host = withScheduler({ ...NODE_LOOP, now: () => now, wake: () => () => {} })
+  const handshakes = new HandshakeQueue({ host } as never)
+  const calls = new Admission(host, { slots: Number.POSITIVE_INFINITY })
+  let started = 0
+  for (let n = 0; n < 100; n++) {
+    const leave = handshakes.add({ remote: { host: String(n) } } as Conn, () => {
+      now += SLICE_MS
+      started += 1
+      leave()
+    })
+  }
+  await Promise.all(Array.from({ length: 100 }, () => calls.wait({})))
+  assert.equal(started, 1)
 })

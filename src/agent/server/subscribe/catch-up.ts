@@ -85,7 +85,7 @@ export class CatchUp {
     const waiting: Waiter[] = []
     for (const waiter of this.#waiters) {
       const { progressMin, until, resolve, reject } = waiter
-      if (progress >= progressMin) host.scheduler.defer('admission', resolve)
+      if (progress >= progressMin) host.scheduler.defer('reconnects', resolve)
       else if (now < until) waiting.push(waiter)
       else host.scheduler.defer('refusals', () => reject(progressMin === WITH_LEADER ? NO_LEADER : BEHIND))
     }

@@ -34,7 +34,7 @@ const SNAPSHOT_CACHE_MS: Millis = 10_000
 /** How long changes are kept for subscribers that come from another server. */
 const RESUME_MS: Millis = 60_000
 /** Large snapshots being sent at a time. Each may hold about 200 KiB in the buffers of its connection. */
-export const SNAPSHOTS: AdmissionLimits = { slots: 64, leaseMs: 500 }
+export const SNAPSHOTS: AdmissionLimits = { slots: 64, leaseMs: 500, lane: 'reconnects' }
 
 /** The commands that usually change the health of services. */
 const HEALTH_COMMANDS = new Set<number>([COMMAND_NUMBERS.Register, COMMAND_NUMBERS.Deregister, COMMAND_NUMBERS.Txn])

@@ -137,7 +137,7 @@ export class Reader {
   schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#owner.scheduler.defer(this.#loading === undefined ? 'streams' : 'admission', () => this.#run())
+    this.#owner.scheduler.defer(this.#loading === undefined ? 'streams' : 'reconnects', () => this.#run())
   }
 
   stop(): void {

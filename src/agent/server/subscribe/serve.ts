@@ -212,7 +212,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
       index: clientIndex,
     })
     // Thousands arrive at once after the failure of a server, each with a token to compile.
-    await scheduler.turn('admission')
+    await scheduler.turn('reconnects')
     startActivity(call.activity)
     const resolved = await resolveToken(token)
     if (stopped) throw STOPPING
