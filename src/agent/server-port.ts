@@ -115,6 +115,7 @@ export function servePort(
       hasIdleServer(
         forwarding.pool,
         pools.lanServers().filter(({ name }) => name !== config.nodeName),
+        replica.role().leader !== null,
       ),
   })
   for (const part of [port, subscriptions]) restarts.add(part)

@@ -38,7 +38,7 @@ export interface ServerInfo {
   proconsul?: boolean
   /** Whether its blocking queries and streams report every change. Those of Consul and earlier releases miss some. */
   exactWatches?: boolean
-  /** Whether it sends notices to the clients that wait for a TLS handshake, and reports how many do. */
+  /** Whether it sends notices to the clients that wait for a TLS handshake. */
   sendsNotices?: boolean
 }
 

@@ -65,6 +65,15 @@ test('a slow call is not suspect while its connection answers the probes', () =>
   }
 })
 
+test('a notice postpones the suspicion, and does not shorten a timeout that has grown', () => {
+  const path = new PathTiming()
+  path.onTimeout()
+  const { request, runUntil, watchdog } = setUp(path)
+  request('response')
+  watchdog.onNotice(2_500)
+  assert.deepEqual(runUntil(60_000), ['probe 2800', 'suspect 3250', 'silent 8000'])
+})
+
 test('a pause of this process does not count as silence', () => {
   const { request, runUntil, state } = setUp()
   request('response')

@@ -79,9 +79,13 @@ export class Watchdog {
     this.#arm(now + PROBE_MS)
   }
 
-  /** Call when the peer has said that it will send more within this time. It is not suspect before that is over. */
+  /**
+   * Call when the peer has said that it will send more within this time. It is not suspect before that is over. One
+   * byte says nothing about the path: the handshake after it may still be too slow for the timeout.
+   */
   onNotice(nextMs: Millis): void {
-    this.onHeard()
+    this.heardAt = this.#host.now()
+    this.#hasProbed = this.#hasStalled = this.isSuspect = false
     this.#since = this.heardAt + nextMs
     this.#silentMs = Math.min(nextMs, NOTICE_COUNTED_MS)
     this.#arm(this.#since + PROBE_MS)

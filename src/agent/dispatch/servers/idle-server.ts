@@ -2,20 +2,31 @@
 import type { Millis } from '../../../base/text/units.ts'
 import type { SerfMember } from '../../../core/gossip/roster.ts'
 import { type ServerInfo, serverInfo } from '../../../core/gossip/servers.ts'
+import { serverStatus } from '../../../model/cluster/server-status.ts'
+import type { ServerStats } from '../../../model/cluster/status.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
 
 /** A server that responds later is not idle. */
 const TIMEOUT_MS: Millis = 500
+/** Any server has a few handshakes waiting now and then. */
+const WAITING_MAX = 8
 
-/** @param others the other servers of this datacenter */
-export async function hasIdleServer(pool: Pick<Pool, 'call'>, others: readonly SerfMember[]): Promise<boolean> {
-  const isIdle = ({ address }: ServerInfo) =>
-    pool.call(address, 'Status.RaftStats', {}, { timeoutMs: TIMEOUT_MS }).then(
-      ({ Condition, WaitingHandshakes }) => Condition?.Degraded === '' && Condition.KnownLeader && !WaitingHandshakes,
-      () => false,
-    )
+/**
+ * Consul and earlier releases do not report their backlog, so they count as idle if they respond in time.
+ * @param others the other servers of this datacenter
+ * @param knowsLeader whether this server does. Otherwise the others need not.
+ */
+export async function hasIdleServer(
+  pool: Pick<Pool, 'call'>,
+  others: readonly SerfMember[],
+  knowsLeader: boolean,
+): Promise<boolean> {
+  function isIdle(stats: ServerStats): boolean {
+    const { degraded, knownLeader } = serverStatus(stats, 0)
+    return degraded === '' && (knownLeader || !knowsLeader) && (stats.WaitingHandshakes ?? 0) <= WAITING_MAX
+  }
+  const ask = ({ address }: ServerInfo) =>
+    pool.call(address, 'Status.RaftStats', {}, { timeoutMs: TIMEOUT_MS }).then(isIdle, () => false)
   const alive = others.flatMap((member) => (member.status === 'alive' && serverInfo(member)) || [])
-  // Consul and earlier releases do not report their backlog.
-  const candidates = alive.filter(({ sendsNotices, restarting }) => sendsNotices && !restarting)
-  return (await Promise.all(candidates.map(isIdle))).includes(true)
+  return (await Promise.all(alive.filter(({ restarting }) => !restarting).map(ask))).includes(true)
 }

@@ -140,8 +140,10 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     pool.link(server.address)?.isOpen === true &&
     !(server.failed || server.restarting || isSuspect(server) || monitor.statusOf(server)?.degraded)
   const isQueued = ({ address }: ServerInfo) => pool.link(address)?.isQueued === true
-  const isAvoided = (server: ServerInfo) =>
-    server.restarting || isSuspect(server) || (isQueued(server) && of(datacenter).some(works))
+  function isAvoided({ address, restarting }: ServerInfo): boolean {
+    const link = pool.link(address)
+    return restarting || link?.isSuspect === true || (link?.isQueued === true && of(datacenter).some(works))
+  }
   // An agent waits for a handshake only if it needs that connection.
   pool.onQueued((address, hasCalls) => {
     const others = of(datacenter).filter((each) => each.address !== address)

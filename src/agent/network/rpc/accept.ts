@@ -23,10 +23,10 @@ import type { WatchAge } from '../../../model/watch-age.ts'
 import { portMeters } from '../../telemetry/meters.ts'
 import { CallServer, type CallsDeps, type PortCaller } from './calls.ts'
 import { type Duplex, plainDuplex } from './duplex.ts'
-import { HandshakeQueue } from './handshake-queue.ts'
+import { admitNow, HandshakeQueue } from './handshake-queue.ts'
 import { Mux } from './mux.ts'
 import { isGossip, RPC_TYPES } from './protocols.ts'
-import { PREAMBLE } from './queued-dial.ts'
+import { PREAMBLE, PREAMBLE_BYTES, STAYS } from './queued-dial.ts'
 import { ReplyEncoder } from './reply-encoder.ts'
 import { serveSnapshot } from './snapshot-stream.ts'
 import { Validators } from './validators.ts'
@@ -258,7 +258,7 @@ class ProtocolSwitch {
         const chunk = tlsByte === undefined ? received : Buffer.concat([tlsByte, received])
         if (secured === undefined && this.#isTls(chunk[0]!)) {
           // Node.js sizes a TLS socket's lasting input buffer by the bytes that it starts with, or else takes 64 KiB.
-          if (chunk.length === 1) tlsByte = chunk
+          if (chunk.length < (chunk[0] === PREAMBLE ? PREAMBLE_BYTES : 2)) tlsByte = chunk
           else if (chunk[0] === PREAMBLE) inner = this.#upgradeWhenAdmitted(conn, chunk, from, forgetHandshake)
           else inner = this.#upgradeToTls(conn, chunk, from, forgetHandshake)
           return
@@ -313,7 +313,7 @@ class ProtocolSwitch {
 
   /** Like `#upgradeToTls`, for a client that sends the byte of TLS and its hello only once it is admitted. */
   #upgradeWhenAdmitted(conn: Conn, preamble: Uint8Array, from: string, onSettled: () => void): ConnHandler {
-    const { host, limits, tls, handshakes, reportLimit } = this.#deps
+    const { host, limits, tls, handshakes, isServerAddress, reportLimit } = this.#deps
     /** Undefined until it is admitted. */
     let hello: Uint8Array | undefined
     const start = () => {
@@ -322,8 +322,10 @@ class ProtocolSwitch {
     }
     conn.deadline(null)
     const purpose = preamble[1] === RPC_TYPES['consul/rpc-grpc'] ? 'streams' : 'calls'
-    const leave = handshakes.addWithNotices(conn, start, purpose)
-    if (preamble.length > 2) conn.destroy()
+    let leave: Leave = () => {}
+    if (isServerAddress?.(conn.remote.host)) admitNow(conn, start)
+    else leave = handshakes.addWithNotices(conn, start, purpose, (preamble[2]! & STAYS) !== 0)
+    if (preamble.length > PREAMBLE_BYTES) conn.destroy()
     return {
       data: (received) => {
         hello &&= Buffer.concat([hello, received])

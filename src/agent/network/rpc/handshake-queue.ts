@@ -56,7 +56,14 @@ export interface HandshakeQueueDeps {
 interface Waiter {
   readonly conn: Conn
   readonly purpose: Purpose
+  readonly stays: boolean
   leave: Leave
+}
+
+/** For a client that has sent the preamble. */
+export function admitNow(conn: Conn, start: () => void): void {
+  conn.write(ADMITTED)
+  start()
 }
 
 export class HandshakeQueue extends Admission {
@@ -106,12 +113,9 @@ export class HandshakeQueue extends Admission {
     return this.enter(onTurn, { source: client, isUrgent: purpose === 'calls', refuse }, () => conn.destroy())
   }
 
-  /** Like `add`, for a client that has sent the preamble. */
-  addWithNotices(conn: Conn, start: () => void, purpose: Purpose): Leave {
-    const admit = () => {
-      conn.write(ADMITTED)
-      start()
-    }
+  /** Like `add`, for a client that has sent the preamble. @param stays whether it must not be sent away */
+  addWithNotices(conn: Conn, start: () => void, purpose: Purpose, stays = false): Leave {
+    const admit = () => admitNow(conn, start)
     const leave = this.tryEnter()
     if (leave !== undefined) {
       admit()
@@ -121,7 +125,7 @@ export class HandshakeQueue extends Admission {
       this.#forget(waiter)
       admit()
     }
-    const waiter: Waiter = { conn, purpose, leave: this.add(conn, onTurn, purpose) }
+    const waiter: Waiter = { conn, purpose, stays, leave: this.add(conn, onTurn, purpose) }
     this.#waiters.add(waiter)
     this.#notify(waiter)
     if (this.#waiters.size === 1) {
@@ -140,7 +144,7 @@ export class HandshakeQueue extends Admission {
     const ofCalls = Math.min(Math.max(NOTICE_MS_PER_WAITER * this.waiting, NOTICE_MS_MIN), NOTICE_MS_MAX.calls)
     const nextMs = waiter.purpose === 'calls' ? ofCalls : NOTICE_MS_MAX.streams
     this.#notices.set(waiter, this.#deps.host.now() + nextMs - ROUND_MS)
-    waiter.conn.write(Uint8Array.of(Math.ceil(nextMs / NOTICE_UNIT_MS)))
+    waiter.conn.write(Uint8Array.of(REPLY.admitted + Math.ceil(nextMs / NOTICE_UNIT_MS)))
   }
 
   #remove(waiter: Waiter): void {
@@ -182,9 +186,10 @@ export class HandshakeQueue extends Admission {
   async #sendAwayBeyond(servedSoon: number): Promise<void> {
     const { host, hasIdleServer } = this.#deps
     if (this.#waiters.size === 0 || this.waiting <= servedSoon || !(await hasIdleServer())) return
-    const excess = Math.min(this.#waiters.size, Math.ceil(this.waiting - servedSoon))
+    const movable = [...this.#waiters].filter(({ stays }) => !stays)
+    const excess = Math.min(movable.length, Math.ceil(this.waiting - servedSoon))
     const count = Math.min(excess, Math.max(SENT_AWAY_MIN, Math.ceil(excess / 2)))
-    for (const waiter of [...this.#waiters].slice(this.#waiters.size - count)) {
+    for (const waiter of movable.slice(movable.length - count)) {
       if (!host.scheduler.hasTime()) await host.scheduler.turn('refusals')
       if (!this.#waiters.has(waiter)) continue
       this.#remove(waiter)

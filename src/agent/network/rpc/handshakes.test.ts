@@ -73,7 +73,7 @@ async function openPort(t: TestContext) {
   async function dialWithPreamble(): Promise<[Socket, number]> {
     const socket = connect(port.address.port, '127.0.0.1').on('error', () => {})
     sockets.push(socket)
-    socket.write(Uint8Array.of(PREAMBLE, RPC_TYPES['consul/rpc-multi']))
+    socket.write(Uint8Array.of(PREAMBLE, RPC_TYPES['consul/rpc-multi'], 0, 0, 0))
     return [socket, (await once(socket, 'data'))[0][0]]
   }
   return { port, dial, dialWithPreamble, handshakes, hellos, peer, sockets, timers, clock }
@@ -121,7 +121,7 @@ test('a client keeps its place for a minute, with all of its hello, unless it gi
 })
 
 test('a client with the preamble starts its handshake when it is admitted', { timeout: 60_000 }, async (t) => {
-  const { port, dial, dialWithPreamble, handshakes, hellos } = await openPort(t)
+  const { port, dial, dialWithPreamble, handshakes, hellos, peer } = await openPort(t)
   const [first, firstReply] = await dialWithPreamble()
   assert.equal(firstReply, REPLY.admitted)
   first.write(Uint8Array.of(TLS, HANDSHAKE_RECORD, 3))
@@ -130,7 +130,9 @@ test('a client with the preamble starts its handshake when it is admitted', { ti
   for (let i = 1; i < HANDSHAKES.slots; i++) await dial()
   while (handshakes.length < HANDSHAKES.slots) await tick()
   const [second, notice] = await dialWithPreamble()
-  assert.deepEqual([notice, port.waitingHandshakes()], [5, 1])
+  assert.deepEqual([notice, port.waitingHandshakes()], [REPLY.admitted + 5, 1])
+  peer.isServer = true
+  assert.equal((await dialWithPreamble())[1], REPLY.admitted)
   handshakes[0]!(new Error('bad certificate'))
   assert.deepEqual([...(await once(second, 'data'))[0]], [REPLY.admitted])
 })

@@ -314,6 +314,7 @@ class Connection implements StreamOwner, Watched {
   readonly #onClose: () => void
   readonly #calls = new InFlightSet<PendingCall>()
   #blockingCalls = 0
+  #cancelStall: Cancel | undefined
   #patientCalls = 0
   /** When the last of those was made. */
   #patientAt: Instant = 0
@@ -401,6 +402,7 @@ class Connection implements StreamOwner, Watched {
       if (isPatient) this.#patientAt = host.now()
       if (!isOwed) this.#watchdog.onRequest()
       if (this.mux !== undefined) this.#send(call)
+      else if (this.wasQueued) this.#reportStallSoon()
     })
   }
 
@@ -419,6 +421,16 @@ class Connection implements StreamOwner, Watched {
   onNotice(nextMs: Millis): void {
     this.#noticeAt = this.#host.now()
     this.#watchdog.onNotice(nextMs)
+    if (nextMs > 0) this.#reportStallSoon()
+  }
+
+  /** DNS must be answered within 2 s, so its reads turn to another server whatever this one has promised. */
+  #reportStallSoon(): void {
+    if (this.mux !== undefined || !this.hasUrgentCalls()) return
+    this.#cancelStall ??= this.#host.wake(this.#host.now() + this.#path.stallMs, () => {
+      this.#cancelStall = undefined
+      if (this.mux === undefined) this.onStall()
+    })
   }
 
   /** Whether a call waits that neither blocks nor is patient. */
@@ -461,6 +473,7 @@ class Connection implements StreamOwner, Watched {
 
   #end(): void {
     this.#watchdog.stop()
+    this.#cancelStall?.()
     this.#onClose()
   }
 

@@ -14,7 +14,7 @@ import { HandshakeQueue, type Purpose } from './handshake-queue.ts'
 import { makePeers } from './peers.ts'
 import { makePool } from './pool.ts'
 import { RPC_TYPES } from './protocols.ts'
-import { PREAMBLE } from './queued-dial.ts'
+import { PREAMBLE, STAYS } from './queued-dial.ts'
 
 const [A, B] = ['10.0.0.1:8300', '10.0.0.2:8300']
 
@@ -32,7 +32,8 @@ function setUp(t: TestContext, level = QUEUE_NOTICES_LEVEL) {
   function makeServer() {
     const server = {
       isFrozen: false,
-      knowsPreamble: true,
+      /** Set if it does not know the preamble. */
+      refusal: undefined as Uint8Array | undefined,
       othersAreIdle: false,
       dials: 0,
       pings: 0,
@@ -70,15 +71,15 @@ function setUp(t: TestContext, level = QUEUE_NOTICES_LEVEL) {
     return {
       open: (opened: ConnHandler) => (handler = opened),
       write(bytes: Uint8Array) {
-        const [first, protocol] = bytes
+        const [first, protocol, flags] = bytes
         if (first === 0 && protocol === YAMUX_PING) {
           server.pings += 1
           reply(bytes.slice(0, YAMUX_HEADER_BYTES).fill(YAMUX_ACK, 3, 4))
         }
         if (first !== PREAMBLE) return true
-        if (!server.knowsPreamble) return close()
+        if (server.refusal !== undefined) return server.refusal.length > 0 ? reply(server.refusal) : close()
         const purpose = protocol === RPC_TYPES['consul/rpc-grpc'] ? 'streams' : 'calls'
-        leave = server.queue.addWithNotices(accepted, () => server.admitted.push(protocol!), purpose)
+        leave = server.queue.addWithNotices(accepted, () => server.admitted.push(protocol!), purpose, flags === STAYS)
       },
       deadline(at: number | null) {
         cancelDeadline()
@@ -248,11 +249,47 @@ test('an agent holds one place for its probes', async (t) => {
   assert.deepEqual([first.at, second.at! < 200], [undefined, true])
 })
 
-test('a server that closes the connection at the preamble is dialed again without it', async (t) => {
-  const { a, connect } = setUp(t)
-  a.knowsPreamble = false
-  await connect(A)
+for (const [what, refusal] of [
+  ['closes the connection', new Uint8Array()],
+  ['sends an alert', Uint8Array.of(21, 3, 3, 0, 2, 2, 70)],
+] as const)
+  test(`a server that ${what} at the preamble is dialed again without it`, async (t) => {
+    const { a, connect } = setUp(t)
+    a.refusal = refusal
+    await connect(A)
+    assert.equal(a.dials, 2)
+  })
+
+test('a client that comes back is not sent away again', async (t) => {
+  const { world, a, call, untilOpen } = setUp(t)
+  a.crowd(5_000)
+  a.othersAreIdle = true
+  const first = call(A)
+  await world.run(2_000)
+  assert.match(first.error!, /the server is busy/)
+  call(A)
+  assert.ok(await untilOpen(A))
   assert.equal(a.dials, 2)
+})
+
+test('a stale read does not wait in the queue, but is sent to another server as well', async (t) => {
+  for (const readAt of [0, 5_000]) {
+    const { world, a, pool, router, probe } = setUp(t)
+    a.crowd(10_000)
+    probe(A)
+    await world.run(readAt)
+    const sent: [string, number][] = []
+    const attempt = ({ address }: { address: string }) => {
+      sent.push([address, world.now - readAt])
+      return pool.call(address, 'Catalog.ListNodes', {})
+    }
+    router.send(router.of('dc1')[0]!, 'Catalog.ListNodes', { AllowStale: true }, attempt).catch(() => {})
+    await world.run(readAt + 400)
+    assert.deepEqual(
+      sent.map(([address]) => address),
+      [A, B],
+    )
+  }
 })
 
 test('an earlier release gets no preamble', async (t) => {

@@ -6,10 +6,20 @@
 import type { Millis } from '../../../base/text/units.ts'
 import type { Conn, Host } from '../../../host/host.ts'
 
-/** The first byte of the preamble. The second is that of the protocol which will follow inside TLS. */
+/** The first byte of the preamble. */
 export const PREAMBLE = 0xf3
-/** The server's bytes. Any other is a notice: the time until its next byte, in units of `NOTICE_UNIT_MS`. */
-export const REPLY = { admitted: 0, busy: 0xff } as const
+/**
+ * The others are that of the protocol which will follow inside TLS, the flags, and two zeros. A server that does not know
+ * the preamble takes it for the header of a TLS record, and rejects it only once it has that many bytes.
+ */
+export const PREAMBLE_BYTES = 5
+/** The flag of a client that has been sent away and is back, and so has nowhere else to go. */
+export const STAYS = 1
+/**
+ * The server's bytes, none of which begins a TLS record. One between these is a notice: it exceeds `admitted` by the time
+ * until the next byte, in units of `NOTICE_UNIT_MS`.
+ */
+export const REPLY = { admitted: 0x80, busy: 0xff } as const
 export const NOTICE_UNIT_MS: Millis = 100
 /** The longest such times with which calls still leave a silent server within 5 s, and streams within 10 s. */
 export const NOTICE_MS_MAX = { calls: 2_500, streams: 6_000 } as const satisfies Record<string, Millis>
@@ -29,8 +39,10 @@ export interface Preamble {
   listener: QueueListener
 }
 
-/** The server has closed the connection without a reply, as one does that has just been replaced by an older version. */
+/** The server has sent a TLS alert or nothing, as one does that has just been replaced by an older version. */
 export class PreambleRefused extends Error {}
+
+export class SentAway extends Error {}
 
 /**
  * Resolves when the handshake may start, and leaves the connection to TLS. Otherwise it closes the connection.
@@ -39,7 +51,7 @@ export class PreambleRefused extends Error {}
 export function awaitAdmission(
   host: Pick<Host, 'now'>,
   conn: Conn,
-  { protocolByte, noticeMsMax, listener }: Preamble,
+  { protocolByte, noticeMsMax, listener, stays }: Preamble & { stays: boolean },
   timeoutMs: Millis,
 ): Promise<void> {
   const until = host.now() + WAIT_MS_MAX
@@ -55,10 +67,11 @@ export function awaitAdmission(
     }
     conn.open({
       data(bytes) {
+        if (bytes.some((byte) => byte < REPLY.admitted)) return fail(new PreambleRefused('not a reply to the preamble'))
         hasReply = true
         const reply = bytes.at(-1)!
-        if (reply === REPLY.busy) return fail(new Error('the server is busy, and another one is not'))
-        const nextMs = Math.min(reply * NOTICE_UNIT_MS, noticeMsMax)
+        if (reply === REPLY.busy) return fail(new SentAway('the server is busy, and another one is not'))
+        const nextMs = Math.min((reply - REPLY.admitted) * NOTICE_UNIT_MS, noticeMsMax)
         if (!listener(nextMs)) return fail(new Error('the server is busy'))
         conn.deadline(Math.min(host.now() + nextMs, until) + timeoutMs)
         if (reply === REPLY.admitted) resolve()
@@ -66,6 +79,6 @@ export function awaitAdmission(
       end: onClosed,
       close: onClosed,
     })
-    conn.write(Uint8Array.of(PREAMBLE, protocolByte))
+    conn.write(Uint8Array.of(PREAMBLE, protocolByte, stays ? STAYS : 0, 0, 0))
   })
 }
