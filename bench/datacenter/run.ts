@@ -19,8 +19,8 @@ import type { AgentKind } from './shard-messages.ts'
 import { stormGrowthTable, stormTables } from './storm-report.ts'
 import { Workload } from './workload.ts'
 
-/** With more, the generator itself misses its agents' deadlines, and never recovers. */
-const OWN_AGENTS_PER_CORE = 1500
+/** With more, the generator itself misses its agents' deadlines when all dial at once, and never recovers. */
+const OWN_AGENTS_PER_CORE = 1000
 
 const HELP = `Usage: npm run bench -- datacenter [OPTIONS]
 

@@ -23,7 +23,7 @@ const FAULTS = [
 const EXTREMES = 'mixed-cold,mixed-burst,mixed-server-memory'
 
 const sizing = (agents: number): Benchmark => ({
-  command: `npm run bench -- datacenter --agents ${agents} --product proconsul --preload --steady 30 --only steady,probes,leader,restart`,
+  command: `npm run bench -- datacenter --agents ${agents} --product proconsul --preload --steady 30 --only steady,leader,restart`,
   read: readSizing,
 })
 
@@ -40,7 +40,7 @@ export const BENCHMARKS: Record<string, Benchmark> = {
   database: { command: 'npm run bench -- database --runs 3', read: readDatabase },
   datacenter: {
     command:
-      'npm run bench -- datacenter --agents 2000 --steady 20 --timeout 600 --only steady,probes,removal,deployment,leader',
+      'npm run bench -- datacenter --agents 2000 --steady 20 --timeout 600 --only steady,removal,deployment,leader',
     read: readDatacenter,
   },
   'sizing-100': sizing(100),
@@ -125,10 +125,12 @@ function readDatacenter({ runs }: { runs: DatacenterRun[] }): Pairs[] {
 
 /** For each scenario: its duration, the CPU time of all servers, and the highest memory use of any. */
 function readSizing({ runs }: { runs: DatacenterRun[] }): Pairs[] {
-  const entries = runs[0]!.rows.flatMap(({ id, figures }): Entry[] => [
+  const entries = runs[0]!.rows.flatMap(({ id, figures, latency }): Entry[] => [
     [`${id} seconds`, figures?.seconds],
     [`${id} cpu`, figures?.cpuSeconds],
     [`${id} memory`, figures?.peakMb],
+    [`${id} pause`, figures?.pause?.cpuMs],
+    [`${id} write`, latency && latency.ms / 1000],
   ])
   return [pairsOf([], entries)]
 }

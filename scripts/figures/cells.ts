@@ -14,7 +14,8 @@ const RECURRING_SECONDS = 2
 /** For an outage that lasted as long as the fault. */
 const UNRESOLVED = '†'
 
-const SIZING_SCENARIOS = ['join', 'subscribe', 'probes', 'leader', 'restart']
+const SIZING_SCENARIOS = ['join', 'subscribe', 'steady', 'leader', 'restart']
+const SIZING_STORMS = ['subscribe', 'leader', 'restart']
 const SIZING_SERVERS = 3
 
 /** The cells that follow a row's label, by the first word of its tag. */
@@ -118,15 +119,17 @@ function overloadCells(runs: Pairs[], kind: string): string[] {
   return [...['capacity', 'sent', 'served', 'p99'].map((figure) => cell(figure, median)), cell('failures', sum)]
 }
 
-/** A server's peak memory, its idle CPU use and its CPU time for all subscriptions; then the times of recovery. */
+/** A server's peak memory, its idle CPU use and its CPU time for all subscriptions; its longest pause in a storm; then the times of recovery. */
 function sizingCells(runs: Pairs[]): string[] {
   const figure = (name: string) => median(valuesOf(runs, name, PROCONSUL))
   const peakMb = Math.max(...SIZING_SCENARIOS.map((id) => figure(`${id} memory`)))
-  const idlePercent = (100 * figure('probes cpu')) / figure('probes seconds') / SIZING_SERVERS
+  const idlePercent = (100 * figure('steady cpu')) / figure('steady seconds') / SIZING_SERVERS
   return [
     `${digits(peakMb, 2)} MB`,
     `${count(idlePercent)}% of a core`,
     `${seconds(figure('subscribe cpu') / SIZING_SERVERS)} s`,
+    `${count(Math.max(...SIZING_STORMS.map((id) => figure(`${id} pause`))))} ms`,
+    `${seconds(figure('leader write'))} s`,
     `${seconds(figure('leader seconds'))} s`,
     `${seconds(figure('restart seconds'))} s`,
   ]
