@@ -115,7 +115,7 @@ export function servePort(
       hasIdleServer(
         forwarding.pool,
         pools.lanServers().filter(({ name }) => name !== config.nodeName),
-        replica.role().leader !== null,
+        { knowsLeader: replica.role().leader !== null, waitingHandshakes: port.waitingHandshakes() },
       ),
   })
   for (const part of [port, subscriptions]) restarts.add(part)

@@ -224,20 +224,20 @@ export class Scheduler {
   #schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    this.#scheduledAt = this.#loop.now()
-    if (this.#scheduledAt < this.#catchesUpUntil && this.#loop.afterJobs) this.#loop.afterJobs(this.#runSlice)
+    this.#scheduledAt = this.#endsAt === undefined ? this.#loop.now() : this.#since
+    if (this.#scheduledAt < this.#catchesUpUntil && this.#loop.afterJobs) this.#loop.afterJobs(this.#nextSlice)
     else this.#loop.soon(this.#tick)
   }
 
-  readonly #tick = (): void => {
-    const now = this.#loop.now()
-    const waitedMs = now - this.#scheduledAt
-    this.#catchesUpUntil = waitedMs > LAG_MS_MAX ? now + Math.min(waitedMs, CATCH_UP_MS_MAX) - SLICE_MS : 0
-    this.#runSlice()
+  readonly #nextSlice = (): void => {
+    this.#beginSlice()
+    this.#runTasks()
   }
 
-  readonly #runSlice = (): void => {
+  readonly #tick = (): void => {
     this.#beginSlice()
+    const waitedMs = this.#since - this.#scheduledAt
+    this.#catchesUpUntil = waitedMs > LAG_MS_MAX ? this.#since + Math.min(waitedMs, CATCH_UP_MS_MAX) - SLICE_MS : 0
     if (this.#lanes.size > 0) this.#runTasks()
     else this.#endSlice()
   }

@@ -72,14 +72,21 @@ test('the table of overload shows medians, but the failures of every run', () =>
 })
 
 test('the table of sizes shows the CPU time of one server, and the highest memory use of any scenario', () => {
-  const peaks = { join: 100, subscribe: 200, probes: 200, leader: 412, restart: 300 }
+  const peaks = { join: 100, subscribe: 200, steady: 200, leader: 412, restart: 300 }
   const run: Pairs = {
     ...Object.fromEntries(Object.entries(peaks).map(([id, mb]) => [`${id} memory`, [null, mb]])),
-    'probes cpu': [null, 18],
-    'probes seconds': [null, 60],
+    'steady cpu': [null, 18],
+    'steady seconds': [null, 60],
     'subscribe cpu': [null, 7.5],
+    'subscribe pause': [null, 40],
+    'leader pause': [null, 96],
+    'restart pause': [null, 70],
+    'leader write': [null, 3.1],
     'leader seconds': [null, 3.62],
     'restart seconds': [null, 21.2],
   }
-  assert.equal(filled('sizing:100', { 'sizing-100': [run] }), '| 410 MB | 10% of a core | 2.5 s | 3.6 s | 21 s |')
+  assert.equal(
+    filled('sizing:100', { 'sizing-100': [run] }),
+    '| 410 MB | 10% of a core | 2.5 s | 96 ms | 3.1 s | 3.6 s | 21 s |',
+  )
 })

@@ -83,8 +83,17 @@ export function openDispatch(agent: OpenDispatchDeps, components: DispatchingSer
   const { rejection } = agent.tls
   const { pool } = forwarding
   const { waitingHandshakes } = components.port
-  const known = { hasFailed, rejection, waitingHandshakes }
-  const condition = new Condition({ host, id: raft.id, replica, pool, monitor, log, ...known })
+  const condition = new Condition({
+    host,
+    id: raft.id,
+    replica,
+    pool,
+    monitor,
+    hasFailed,
+    rejection,
+    waitingHandshakes,
+    log,
+  })
   disposables.adopt(condition, stop)
   const acceptsBatches = () => features.lacking('renewal-batches') === undefined
   const toLeader = withRenewalBatches(forwarding.calls, { host, acceptsBatches })

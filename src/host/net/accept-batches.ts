@@ -9,7 +9,7 @@
 import { close } from 'node:fs'
 import { createServer, type Server } from 'node:net'
 import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
-import { isReserved } from '../process/descriptors.ts'
+import { descriptorLimit, isReserved } from '../process/descriptors.ts'
 import { threadScheduler } from '../scheduler.ts'
 import { BACKLOG } from './bind.ts'
 import { duplicateDescriptor } from './libc.ts'
@@ -18,6 +18,8 @@ import { handleOf } from './listener-handle.ts'
 export const ACCEPTS_PER_TICK = 16
 /** The same for a listener whose backlog holds up other work. */
 export const URGENT_ACCEPTS_PER_TICK = 64
+/** With a lower limit, the crowd itself needs those descriptors. */
+export const URGENT_DESCRIPTORS_MIN = 4_096
 /** How many connections in a row must find the thread busy. */
 const BUSY_ACCEPTS = 4
 /** So many full ticks in a row are a backlog, and not a few connections that have arrived together. */
@@ -45,10 +47,10 @@ export function acceptInBatches(
   }
   const hasBacklog = onBacklog && watchBacklog(server, () => 1 + others.length, onBacklog)
   server.prependListener('connection', () => {
-    busyAccepts = threadScheduler.hasTasks || hasBacklog?.() ? busyAccepts + 1 : 0
+    const isUrgent = hasBacklog !== undefined && descriptorLimit() >= URGENT_DESCRIPTORS_MIN
+    busyAccepts = threadScheduler.hasTasks || (isUrgent && hasBacklog()) ? busyAccepts + 1 : 0
     if (busyAccepts < BUSY_ACCEPTS) return
-    if (linger === undefined)
-      others = duplicateListeners(server, onBacklog ? URGENT_ACCEPTS_PER_TICK : ACCEPTS_PER_TICK)
+    if (linger === undefined) others = duplicateListeners(server, isUrgent ? URGENT_ACCEPTS_PER_TICK : ACCEPTS_PER_TICK)
     linger = linger?.refresh() ?? setTimeout(stop, lingerMs).unref()
   })
   return stop

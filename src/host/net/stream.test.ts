@@ -7,7 +7,8 @@ import { suite, test } from 'node:test'
 import { keepBusy } from '../../../test/support/busy-thread.ts'
 import { makeUntil } from '../../../test/support/until.ts'
 import type { Address, Conn } from '../host.ts'
-import { ACCEPTS_PER_TICK, acceptInBatches, URGENT_ACCEPTS_PER_TICK } from './accept-batches.ts'
+import { descriptorLimit } from '../process/descriptors.ts'
+import { ACCEPTS_PER_TICK, acceptInBatches, URGENT_ACCEPTS_PER_TICK, URGENT_DESCRIPTORS_MIN } from './accept-batches.ts'
 import { hasLibc } from './libc.ts'
 import { dialStream, listenStream } from './stream.ts'
 
@@ -229,5 +230,6 @@ test('a listener reports when a crowd waits to be accepted, and accepts it in la
   await Promise.all([over.promise, ...Array.from({ length: crowd }, dial)])
   await listener.close()
   assert.deepEqual(reports, [true, false])
-  if (hasLibc()) assert.equal(Math.max(...batches), URGENT_ACCEPTS_PER_TICK)
+  if (hasLibc() && descriptorLimit() >= URGENT_DESCRIPTORS_MIN)
+    assert.equal(Math.max(...batches), URGENT_ACCEPTS_PER_TICK)
 })

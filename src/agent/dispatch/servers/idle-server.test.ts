@@ -11,7 +11,7 @@ const ours = (Condition: object, WaitingHandshakes = 0) => ({
 
 for (const [what, stats, knowsLeader, expected] of [
   ['without a queue', ours({}), true, true],
-  ['with a few waiting', ours({}, 3), true, true],
+  ['with a far shorter queue', ours({}, 200), true, true],
   ['with a crowd', ours({}, 300), true, false],
   ['that lags', ours({ Degraded: 'lag' }), true, false],
   ['that alone knows no leader', ours({ KnownLeader: false }), true, false],
@@ -22,5 +22,8 @@ for (const [what, stats, knowsLeader, expected] of [
   test(`a server ${what} is ${expected ? 'idle' : 'no better'}`, async () => {
     const pool = { call: async () => stats ?? assert.fail('i/o timeout') }
     const others = [{ name: 'b', addr: '10.0.0.2', status: 'alive', tags }]
-    assert.equal(await hasIdleServer(pool as never, others as never, knowsLeader), expected)
+    assert.equal(
+      await hasIdleServer(pool as never, others as never, { knowsLeader, waitingHandshakes: 1_000 }),
+      expected,
+    )
   })

@@ -10,20 +10,23 @@ import type { Pool } from '../../network/rpc/pool.ts'
 const TIMEOUT_MS: Millis = 500
 /** Any server has a few handshakes waiting now and then. */
 const WAITING_MAX = 8
+/** A queue that is shorter by this factor is worth a dial. In a crowd, all are about as long. */
+const SHORTER_FACTOR = 4
 
 /**
  * Consul and earlier releases do not report their backlog, so they count as idle if they respond in time.
  * @param others the other servers of this datacenter
- * @param knowsLeader whether this server does. Otherwise the others need not.
+ * @param own without a leader, the others need none either
  */
 export async function hasIdleServer(
   pool: Pick<Pool, 'call'>,
   others: readonly SerfMember[],
-  knowsLeader: boolean,
+  own: { knowsLeader: boolean; waitingHandshakes: number },
 ): Promise<boolean> {
+  const waitingMax = Math.max(WAITING_MAX, own.waitingHandshakes / SHORTER_FACTOR)
   function isIdle(stats: ServerStats): boolean {
     const { degraded, knownLeader } = serverStatus(stats, 0)
-    return degraded === '' && (knownLeader || !knowsLeader) && (stats.WaitingHandshakes ?? 0) <= WAITING_MAX
+    return degraded === '' && (knownLeader || !own.knowsLeader) && (stats.WaitingHandshakes ?? 0) <= waitingMax
   }
   const ask = ({ address }: ServerInfo) =>
     pool.call(address, 'Status.RaftStats', {}, { timeoutMs: TIMEOUT_MS }).then(isIdle, () => false)

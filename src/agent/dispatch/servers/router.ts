@@ -27,6 +27,7 @@ import type { CallContext, Method } from '../../../model/rpc.ts'
 import type { PoolName } from '../../network/gossip/pool.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
 import { ConnectionLost, type Pool } from '../../network/rpc/pool.ts'
+import { avoidedServers } from './avoided-servers.ts'
 import { type LocalServers, ServerContact } from './contact.ts'
 import { Hedging } from './hedging.ts'
 import { isWaitingRead } from './hold.ts'
@@ -136,20 +137,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     if (server !== undefined && monitor.statusOf(server)?.degraded === 'link') monitor.send({ kind: 'review', server })
   })
   const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
-  const works = (server: ServerInfo) =>
-    pool.link(server.address)?.isOpen === true &&
-    !(server.failed || server.restarting || isSuspect(server) || monitor.statusOf(server)?.degraded)
-  const isQueued = ({ address }: ServerInfo) => pool.link(address)?.isQueued === true
-  function isAvoided({ address, restarting }: ServerInfo): boolean {
-    const link = pool.link(address)
-    return restarting || link?.isSuspect === true || (link?.isQueued === true && of(datacenter).some(works))
-  }
-  // An agent waits for a handshake only if it needs that connection.
-  pool.onQueued((address, hasCalls) => {
-    const others = of(datacenter).filter((each) => each.address !== address)
-    if (hasCalls) return others.some(works) ? 'ignore' : 'wait'
-    return !monitor.isWatched(address) && others.some((each) => works(each) || isQueued(each)) ? 'give-up' : 'wait'
-  })
+  const isAvoided = avoidedServers({ pool, monitor, local: () => of(datacenter) })
 
   function responsive(wanted: string): readonly ServerInfo[] {
     const known = of(wanted)

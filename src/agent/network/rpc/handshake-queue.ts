@@ -49,7 +49,7 @@ export type Purpose = keyof typeof NOTICE_MS_MAX
 export interface HandshakeQueueDeps {
   host: Pick<Host, 'now' | 'wake' | 'scheduler'>
   reportLimit: ReportLimit
-  /** Whether another server of this datacenter is healthy, and has no such queue. It must not reject. */
+  /** Whether another server of this datacenter is healthy, and has a far shorter queue. It must not reject. */
   hasIdleServer(): Promise<boolean>
 }
 

@@ -20,7 +20,8 @@ const { scheduler } = host
 
 function setup() {
   const cluster = makeCluster()
-  const publisher = new Publisher(host, cluster.store, scheduler)
+  // Its own clock stands still, so that no snapshot's lease ends.
+  const publisher = new Publisher({ ...host, now: () => 0 }, cluster.store, scheduler)
   const register = (Node: string, Service = 'web', Port = 1, Tags: string[] = []) =>
     cluster.call('Catalog.Register', aRegistration({ Node, Service: aService({ Service, Port, Tags }) }))
   return {
