@@ -13,7 +13,7 @@ import { isOpenAs, type Outputs } from '../output-queue.ts'
 import type { StreamQueue } from '../stream-queue.ts'
 import { type LogFile, openLogFile } from './log-file.ts'
 import { makeOutputFolders } from './output-paths.ts'
-import { openSyslog, type Syslog } from './syslog.ts'
+import type { Syslog } from './syslog.ts'
 
 type OutputName = 'stdout' | 'stderr' | 'log_file' | 'syslog'
 export type Backlogs = Partial<Record<OutputName, Backlog>>
@@ -63,6 +63,7 @@ export class LogOutputs {
       if (this.#fileStream === undefined) this.#file = await openLogFile({ ...config.logFile, clock, log, dropped })
     }
     if (config.syslogFacility !== undefined) {
+      const { openSyslog } = await import('./syslog.ts')
       this.#syslog = openSyslog({
         facility: config.syslogFacility,
         onError: (reason) => io.err(`==> failed to write to syslog: ${reason}`),

@@ -17,6 +17,7 @@ import { withApiNames } from '../../../core/leader/ca-settings.ts'
 import { POLICIES } from '../../../core/live/policies.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
+import { lazyModule } from '../../../host/process/descriptors.ts'
 import { wakeAtDate } from '../../../host/wall-steps.ts'
 import type { CertSigner } from '../../../host/x509/signer.ts'
 import type { Command, Result } from '../../../model/command.ts'
@@ -41,10 +42,11 @@ import type { Provider } from './provider.ts'
 import { adoptPrimaryRoot, reportLostRoot } from './secondary.ts'
 import { makeLeafSigner, type Sign } from './signing.ts'
 import { type CaState, makeCaState } from './state.ts'
-import { vaultProvider } from './vault.ts'
 import type { FilePolicy } from './vault-files.ts'
 import { checkRootKeyKept, type Environment, validVaultSettings } from './vault-settings.ts'
 import type { LoginCache } from './vault-token.ts'
+
+const loadVault = lazyModule(() => import('./vault.ts'))
 
 const BACKOFF: BackoffPolicy = { firstMs: 1_000, maxMs: 60_000 }
 /** How often the leader checks whether the intermediate needs renewal, or the provider has a new root. */
@@ -225,9 +227,9 @@ export class CaManager {
         const deps = { ...common, rows: this.#rows, datacenter: config.datacenter, unused: this.#unusedAuthorities }
         return awsPcaProvider(deps, configuration)
       }
-      return name === 'vault'
-        ? await vaultProvider({ ...common, logins: this.#logins, filePolicy: this.#filePolicy() }, configuration)
-        : builtInProvider({ ...common, store, rows: this.#rows }, configuration)
+      if (name === 'consul') return builtInProvider({ ...common, store, rows: this.#rows }, configuration)
+      const { vaultProvider } = await loadVault()
+      return await vaultProvider({ ...common, logins: this.#logins, filePolicy: this.#filePolicy() }, configuration)
     } catch (error) {
       throw new ConsulError('refused', `error configuring provider: ${messageOf(error)}`, { cause: error })
     }
