@@ -11,7 +11,7 @@ export const RELEASE_0_3_0 = '85348aede58287642723cd244cc4c7f00921dfe5'
 export const RELEASE_0_2_0 = '7003782ea5cefb1b778de78854ddac82b8e304db'
 export const RELEASE_0_1_0 = '106a146055ac37373938d1632ea910124cb2f7b7'
 /** Update with each release, together with the table of versions in docs/guides/upgrade.md. */
-export const PREVIOUS_RELEASE = RELEASE_0_5_0
+export const PREVIOUS_RELEASE = RELEASE_0_6_0
 /** The last release without KV history, expiry and paging. */
 export const FEATURE_LEVEL_1_RELEASE = '574a0849fbc84e4664b8d788d9fcc6f0b7c7d440'
 /** The last release without templated policies and named ports. */
