@@ -1,8 +1,6 @@
 /** The walk over operations (test/sim/walk) on real processes: plain, enrolled, and mixed with other versions. */
 import { suite, test } from 'node:test'
 import { FILE_TIMEOUT_MS } from '../../../scripts/test/file-deadline.ts'
-import { drawPlan } from '../../sim/walk/draw.ts'
-import { formatPlan } from '../../sim/walk/plan.ts'
 import { REGRESSIONS } from '../../sim/walk/regressions.ts'
 import { namespacesUnavailable } from '../../support/namespaces.ts'
 import { previousReleaseMissing } from '../../support/previous-release.ts'
@@ -24,7 +22,10 @@ const everyAgent = (step: string) => ['s2', 's3', 's1', 'c1', 'c2'].map((id) => 
 
 suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: FILE_TIMEOUT_MS.other }, () => {
   for (const [title, plan] of Object.entries(REGRESSIONS)) walks(title, plan)
-  walks('a seed with encryption at rest', formatPlan(drawPlan(3, ['encryption'])))
+  walks(
+    'servers with encryption at rest lose power, move and are added, between partitions',
+    'seed=3 servers=3 clients=2 join=s1 encryption dc2 leases neighbour roles: role c2 primary; wait 5; cut c2; wait 11; power-off s1; lease; role c1 none; wait 8; start s1 new-address used-address; heal; cut c2 w1; heal; wait 65; misjoin s1 inbound; wait 69; register c2 none; wait 17; restart c1; wait 21; start s4 empty; power-off s1',
+  )
   walks(
     'enrolled agents move, are replaced and restart',
     'enrolled: put c1 a; kill c2; start c2 new-address; wait 25; stop s2; start s2 new-name empty; wait 30; restart-servers stop 5',
