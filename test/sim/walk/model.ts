@@ -39,6 +39,11 @@ export class Agent {
   readonly wanReservations: Agent['reservations'] = []
   /** From this time on, it must be a working member. */
   readyAt: Instant = 0
+  /**
+   * A server that a restored snapshot lacks has no instances until it syncs. Until this time, an answer with its address
+   * may be the record of the server that it has replaced, which Consul lists as passing for up to a minute.
+   */
+  unregisteredUntil: Instant = 0
   /** The last partition that has cut it off from the majority. `until` includes the time to rejoin. Gossip crosses a partial one. */
   cut: { since: Instant; until: Instant; isPartial?: boolean } | undefined
 
@@ -95,6 +100,8 @@ export interface Saved {
   at: Instant
   archive: Buffer
   stored: Stored
+  /** The names that the agents had. */
+  nodes: string[]
 }
 
 export interface Instance {

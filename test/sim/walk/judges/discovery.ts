@@ -133,13 +133,15 @@ class Answers {
     // An agent in a partition leaves out the instances that its applications cannot reach, if others remain.
     const isIsolated = at.cut !== undefined && !at.cut.isPartial && this.#walk.now < at.cut.until
     const places = model.agents.map(({ id, address }) => [id, address] as const)
-    for (const [name, address] of [...places, ...model.stored.externals])
+    for (const [name, address] of [...places, ...model.stored.externals]) {
+      const agent = model.agents.find(({ id }) => id === name)
+      const isRegistered = this.#walk.now >= (agent?.unregisteredUntil ?? 0)
       presence.observe(`${service} on ${name}`, reader, {
-        isHealthy: deadlines.healthy.get(keyOf({ service, address }))?.isCertain ?? false,
+        isHealthy: isRegistered && (deadlines.healthy.get(keyOf({ service, address }))?.isCertain ?? false),
         isShown: addresses.includes(address),
-        mayBeWithdrawn:
-          isIsolated && addresses.length > 0 && model.agents.find(({ id }) => id === name)?.cut !== at.cut,
+        mayBeWithdrawn: isIsolated && addresses.length > 0 && agent?.cut !== at.cut,
       })
+    }
   }
 
   judge(at: Agent, addresses: string[], askedAt: Instant): void {

@@ -61,12 +61,17 @@ export function joinUnlisted(walk: Walk): void {
 export async function save(walk: Walk): Promise<Saved> {
   const at = walk.now
   const archive = await walk.insist(walk.server, 'GET /v1/snapshot')
-  walk.model.saved = { at, archive, stored: structuredClone(walk.model.stored) }
+  const nodes = walk.model.agents.map(({ name }) => name)
+  walk.model.saved = { at, archive, stored: structuredClone(walk.model.stored), nodes }
   return walk.model.saved
 }
 
 /** Takes the model back to the servers' state of that time. */
-export function revertTo({ model, deadlines }: Walk, { at, stored }: Omit<Saved, 'archive'>, boundMs: number): void {
+export function revertTo(
+  { model, deadlines }: Walk,
+  { at, stored }: Pick<Saved, 'at' | 'stored'>,
+  boundMs: number,
+): void {
   for (const [agent, { createdAt }] of model.sessions) if (createdAt > at) model.sessions.delete(agent)
   model.stored = structuredClone(stored)
   deadlines.changed(boundMs)

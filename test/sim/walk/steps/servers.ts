@@ -98,12 +98,15 @@ async function recover(walk: Walk, [seconds, which, ...options]: string[]): Prom
 async function restore(walk: Walk): Promise<string | undefined> {
   const { model, deadlines } = walk
   if (model.saved === undefined) return 'nothing is saved'
-  const { archive } = model.saved
+  const { archive, nodes } = model.saved
+  const newServers = model.reachable('server').filter(({ name }) => !nodes.includes(name))
+  for (const server of newServers) server.unregisteredUntil = Number.POSITIVE_INFINITY
   // A restore is refused while autopilot changes the configuration, and is then repeated.
   deadlines.outage(0)
   revertTo(walk, model.saved, BOUNDS_MS.restore)
   await walk.insist(walk.server, 'PUT /v1/snapshot', archive)
   walk.presence.milestone('restored')
+  for (const server of newServers) server.unregisteredUntil = walk.now + BOUNDS_MS.write
   deadlines.restoredAt = Math.min(deadlines.restoredAt, walk.now + BOUNDS_MS.write)
   // The manual asks not to stop servers until all have the snapshot.
   await walk.driver.sleep(1000)
