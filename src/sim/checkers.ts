@@ -288,7 +288,11 @@ export class Checkers implements ServerObserver {
     const { voteRequests } = this.of(server)
     const candidate = voteRequests.get(id)
     voteRequests.delete(id)
-    if (body.type === 'vote' && body.granted && candidate !== undefined) this.vote(server, body.term, candidate)
+    if (body.type !== 'vote' || !body.granted || candidate === undefined) return
+    this.vote(server, body.term, candidate)
+    // A second vote alone would rarely show this, since it takes a crash and another candidate within the same term.
+    if (server.disk.votedTerm < body.term)
+      this.fail(`${server.id} granted its vote in term ${body.term} before that was on its disk`)
   }
 
   /** One vote per term, even across restarts. */

@@ -90,6 +90,11 @@ export class SimDisk {
     return this.walState.last
   }
 
+  /** The term of the latest durable vote. */
+  get votedTerm(): number {
+    return this.walState.hardState.votedTerm
+  }
+
   /** The term of the durable entry at `index`, or undefined if there is none. */
   termAt(index: Index): number | undefined {
     const { first, last, terms } = this.walState

@@ -18,7 +18,7 @@ import {
   mutantRaft,
 } from './mutants.ts'
 
-/** Most are found within a few seeds; the rarest need a vote, a crash and a second candidate within one second. */
+/** Most are found within a few seeds. */
 const SEEDS_MAX = 400
 
 suite('planted bugs are found', () => {

@@ -34,7 +34,6 @@ const NEVER_STEPS_DOWN = { file: 'leader.ts', from: 'if (raft.now - contactAt > 
 export const MUTANTS = {
   'vote-not-saved': {
     about: 'a vote is granted without being persisted, and is lost in a crash',
-    seeds: { from: 107, step: 1 },
     patches: [
       {
         file: 'election.ts',
