@@ -220,3 +220,26 @@ for (const [how, name, request, content] of [
       assert.ok(await dc.resolves('web'))
     }))
 }
+
+const MAINTENANCE = 'PUT /v1/agent/service/maintenance/web?enable='
+const OTHER_CHECK = { Name: 'other', ServiceID: 'web', TTL: '1h' }
+for (const [cover, begin, content, end] of [
+  ['its maintenance', `${MAINTENANCE}true`, '', `${MAINTENANCE}false`],
+  ['another critical check', 'PUT /v1/agent/check/register', OTHER_CHECK, 'PUT /v1/agent/check/deregister/other'],
+] as const) {
+  test(`an instance whose only token was deleted outlasts ${cover} as dead or as healthy`, () =>
+    withHost({}, {}, async (dc) => {
+      const token = await dc.registerWithOwnToken('web')
+      await dc.json(`DELETE /v1/acl/token/${token.AccessorID}`)
+      await Promise.all([dc.atHost(begin, content), dc.becomes('web', false)])
+      await dc.atHost('PUT /v1/agent/check/fail/web')
+      await dc.sleep(10_000)
+      await Promise.all([dc.atHost(end), dc.stays({ 'web?': false }, 20_000, 20)])
+
+      await dc.atHost(begin, content)
+      await dc.atHost('PUT /v1/agent/check/pass/web')
+      await dc.sleep(10_000)
+      await Promise.all([dc.atHost(end), dc.becomes('web', true, 1000)])
+      await dc.synced()
+    }))
+}

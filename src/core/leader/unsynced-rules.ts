@@ -25,6 +25,8 @@ export interface Reported {
 export interface Situation extends Reported {
   /** By the instance's own checks that the agent has synced. Those of its node may recover before a report counts. */
   catalog: 'maintenance' | 'critical' | 'passing'
+  /** The report names a check as failing that the catalog shows as healthy. */
+  hasUnsyncedFailure: boolean
   /** The unsynced check that the instance has. */
   existing: UnsyncedKind | 'none'
   /** The node is alive again, and the catalog still has it as failed. */
@@ -38,6 +40,8 @@ export type Reason = 'deregistered' | 'maintenance' | 'lost-role' | 'critical' |
 export type Outcome = Reason | 'keep' | 'remove'
 
 const RULES: DecisionTable<Outcome, Situation> = [
+  // A dead instance must not return when its maintenance ends.
+  ['critical', { catalog: 'maintenance', hasUnsyncedFailure: true }],
   // It is out of discovery already, even for those who fail open.
   ['remove', { catalog: 'maintenance' }],
 
@@ -51,6 +55,7 @@ const RULES: DecisionTable<Outcome, Situation> = [
   ['keep', { existing: UNSYNCED_KINDS, health: 'unchecked' }],
 
   ['critical', { catalog: 'passing', health: 'critical' }],
+  ['critical', { hasUnsyncedFailure: true }],
   // Without a result, an instance stays as it is: in discovery after a quick restart, and out after a failure.
   ['unchecked', { catalog: 'passing', health: 'unchecked', isReturning: true }],
 

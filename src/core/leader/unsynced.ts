@@ -20,7 +20,7 @@ import {
   unsyncedCheckId,
   unsyncedKindOf,
 } from '../../model/catalog/unsynced-check.ts'
-import { decodeUnsyncedReport, STARTING, UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
+import { decodeUnsyncedReport, STARTING, statements, UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
 import type { Command } from '../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
@@ -131,7 +131,10 @@ function* situationsOf(txn: ReadTxn, { name, tags }: Member): Iterable<[string, 
     const reported = report === undefined ? AT_START : reportedOf(report, Service, idsOf(checks), ofNode)
     const catalog = statusOf(checks)
     const existing = UNSYNCED_KINDS.findLast((kind) => hasCheck(txn, name, kind, ID)) ?? 'none'
-    yield [ID, { ...reported, catalog, existing, isReturning, isReportPartial }]
+    const hasUnsyncedFailure = checks.some(
+      ({ CheckID, Status }) => Status !== 'critical' && report?.lists(statements.checkPasses(CheckID)),
+    )
+    yield [ID, { ...reported, catalog, hasUnsyncedFailure, existing, isReturning, isReportPartial }]
   }
 }
 

@@ -142,6 +142,8 @@ export class UnsyncedAssessor {
       return { problem: 'maintenance', denied: [statements.inService(id)] }
     const lost = service === undefined ? [] : this.#lostRoles(service)
     if (lost.length > 0) return { problem: 'lost-role', denied: [...lost, statements.tagsOverridden(id)] }
+    const covered = id !== '' && verdict === 'critical' ? this.#coveredFailure(id, verdicts) : undefined
+    if (covered !== undefined) return { problem: 'critical', denied: [statements.checkPasses(covered)] }
     if (verdict === 'fine' || (verdict === 'critical' && !this.#mayPass(id))) return undefined
     if (id !== '') return { problem: verdict, denied: [OF_INSTANCE[verdict](id)] }
     // The node's checks take out every instance, so the leader must see that the catalog has the one that fails.
@@ -149,6 +151,18 @@ export class UnsyncedAssessor {
       (each) => checkCounts(this.#state, each) && verdicts.ofCheck(each) === verdict,
     )
     return { problem: verdict, denied: checkIds.slice(0, NODE_CHECKS_MAX).map(OF_CHECK[verdict]) }
+  }
+
+  /**
+   * A failing check that the catalog shows as healthy, while another row keeps the instance out of discovery. That row
+   * may have a token that still works, and go at any time, as at the end of a maintenance.
+   */
+  #coveredFailure(id: string, verdicts: Verdicts): string | undefined {
+    const rows = this.#state.listed.checksOf(id)
+    if (!rows.some((row) => severity(row) === CRITICAL)) return undefined
+    const isOwn = (checkId: string) => this.#state.check(checkId)?.check.ServiceID === id
+    const healthy = rows.filter((row) => severity(row) !== CRITICAL).map(({ CheckID }) => CheckID)
+    return healthy.find((checkId) => isOwn(checkId) && verdicts.ofCheck(checkId) === 'critical')
   }
 
   /** The statements of the roles that the catalog is known to show, or may have been sent, and the instance lacks. */

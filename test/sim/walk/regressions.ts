@@ -83,5 +83,7 @@ export const REGRESSIONS = {
     'seed=70009 servers=3 clients=4 join=all roles database: database c2 links in-file demote',
   "a dead instance stays out when its node's check recovers":
     'servers=1 clients=2 tokens database: database c1 port node-check no-agent-token fail node-fails revoke',
+  'a dead instance that no token may withdraw stays out when its maintenance ends':
+    'servers=1 tokens database: database c2 all narrow-agent-token fail revoke maintenance',
   'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }
