@@ -122,7 +122,7 @@ export type SerfEffect =
   | { kind: 'keys'; ticket: number; outcome: KeyOutcome }
   /** This node's keyring has changed. */
   | { kind: 'keys-changed' }
-  /** A member had this node as left or at another address, or did not know it. */
+  /** A member had this node as left or at another address, or did not know it; or its former name has gone. */
   | { kind: 'readmitted' }
   /** A client agent must remember this across a restart. */
   | { kind: 'identity'; record: ClientRecord }

@@ -441,6 +441,12 @@ export class Pool implements Serf, PoolParts {
     if (event === 'failed') this.reconnector.onFailed(member)
     this.#out.push({ kind: 'member', event, member: { ...member } })
     if (member.tags.role === 'consul') this.affiliation.choice?.onServer(member)
+    // Late gossip of that name may have renamed this agent's node in the catalog, which removes its services.
+    if ((event === 'failed' || event === 'leave') && this.#isFormerName(member)) this.#out.push({ kind: 'readmitted' })
+  }
+
+  #isFormerName({ name, tags: { id } }: SerfMember): boolean {
+    return Boolean(id) && id === this.own.tags.id && name !== this.options.name
   }
 
   log(level: Level, message: string, fields: Record<string, string> = {}): void {

@@ -120,7 +120,10 @@ interface Entry {
   failures: number
 }
 
-/** The result of a comparison. Without a write, `reviewAt` is when a report counts that a recent sync has overtaken. */
+/**
+ * The result of a comparison. Without a write, `reviewAt` is when a report counts that a recent sync has overtaken, or
+ * when to see whether the node's other name is still alive.
+ */
 type Decision = { found?: Reconciliation; isPartial?: boolean; reviewAt?: Instant }
 
 /** How the catalog differs from a live member. Its unsynced checks and its other rows are written apart. */
@@ -259,8 +262,11 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     entry.event = event
     entry.failures = 0
     this.#compare(entry)
-    const successor = event === 'failed' ? this.#otherName(member) : undefined
-    if (successor !== undefined) this.#compare(this.#entryOf(successor))
+    const other = this.#otherName(member)
+    if (other === undefined) return
+    if (event === 'failed') this.#compare(this.#entryOf(other))
+    // If this is late gossip of a former name, the write takes the node from the name that is in use.
+    else this.#schedule(this.#entryOf(other), this.#now + POLL_MS)
   }
 
   /** It only schedules, since nothing may be proposed while a commit is being published. */
@@ -385,7 +391,8 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     const keepsFailing = failures > IMMEDIATE_RETRIES
     // A former name is alive until its failure is detected. Renaming the node back would remove its services.
     const isNews = event !== undefined && !keepsFailing
-    if (!isNews && first?.status === 'alive' && this.#otherName(first) !== undefined) return {}
+    if (!isNews && first?.status === 'alive' && this.#otherName(first) !== undefined)
+      return { reviewAt: this.#now + POLL_MS }
     const node = reconcileNode(txn, name, members.map(gossipMember), this.#self, event === 'join' ? name : undefined)
     const alive = members.find(({ status }) => status === 'alive')
     if (alive === undefined) return { found: node }

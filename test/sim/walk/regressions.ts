@@ -10,6 +10,8 @@ export const REGRESSIONS = {
   'a crash leaves no service without its check': 'servers=1: crash-register c1 dead 1; start c1',
   'a client agent restarts at once at a new address': 'kill c2; start c2 new-address',
   'a server restarts at once at a new address': 'clients=1: kill s3; start s3 new-address; put s1 a',
+  'a renamed agent is back soon after late gossip of its former name':
+    'seed=141088 servers=3 clients=3 join=s1 dc2 tokens: wait 5; suspend 0.1; wait 6; wait 21; kill s1; wait 40; start s1 new-address used-address; kill s1; start s1 new-name',
   'a renamed server outlasts the leader': 'clients=1: stop s2; start s2 new-name; wait 60; kill leader',
   'an agent returns after it has left and was pruned': 'servers=1: stop c2; force-leave c2 prune; start c2',
   'an agent returns while it is being pruned': 'servers=1: kill c2; force-leave c2 prune; start c2',
