@@ -243,3 +243,19 @@ for (const [cover, begin, content, end] of [
       await dc.synced()
     }))
 }
+
+test('many instances that die in maintenance leave room in the report for the others', () =>
+  inCluster(async (dc) => {
+    const stopped = Array.from({ length: 80 }, (_, i) => `stopped-${i}`)
+    for (const id of stopped) {
+      await dc.register(id)
+      await dc.atHost(`PUT /v1/agent/service/maintenance/${id}?enable=true`)
+    }
+    dc.cut([dc.host], dc.servers, RPC)
+    await dc.atHost('PUT /v1/agent/check/fail/web')
+    await dc.becomes('web', false)
+    await Promise.all(stopped.map((id) => dc.atHost(`PUT /v1/agent/check/fail/${id}`)))
+    await dc.sleep(10_000)
+    await dc.atHost('PUT /v1/agent/check/pass/web')
+    await dc.becomes('web', true)
+  }))

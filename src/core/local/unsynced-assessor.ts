@@ -77,6 +77,7 @@ export class UnsyncedAssessor {
     ]
     const findings: Finding[] = []
     const deniedIfListed: string[] = []
+    const coveredFailures: string[] = []
     const lostRoles: Assessment['lostRoles'] = []
     const [failing, doubtful, perhapsFailing] = [new Set<string>(), new Set<string>(), new Set<string>()]
     for (const id of ['', ...state.services.keys()]) {
@@ -93,17 +94,20 @@ export class UnsyncedAssessor {
       const finding = this.#findingOf(id, service, verdict, verdicts)
       if (finding !== undefined) findings.push(finding)
       if (finding?.problem === 'lost-role') lostRoles.push({ id, tags: this.#shownTags(id) })
+      const covered = id !== '' && verdict === 'critical' ? this.#coveredFailure(id, verdicts) : undefined
+      if (covered !== undefined) coveredFailures.push(statements.checkPasses(covered))
       const hasUnknownRow = service !== undefined && state.listed.isUnknown(id)
       const perhapsListed = this.#mayInheritRows && state.listed.mayHaveUnknownChecks(id) ? ofUnlisted : []
       if (perhapsListed.some((check) => check.verdict === 'critical')) perhapsFailing.add(id)
-      if (finding !== undefined && finding.problem !== 'unchecked') failing.add(id)
+      if (covered !== undefined || (finding !== undefined && finding.problem !== 'unchecked')) failing.add(id)
       else if (finding !== undefined || hasUnknownRow || perhapsListed.length > 0) doubtful.add(id)
     }
     const denied = PROBLEMS.flatMap((problem) => findings.filter((each) => each.problem === problem).reverse())
     return {
       held,
       denied: denied.map((each) => each.denied),
-      deniedIfListed,
+      // Those instances are out already, so they must neither displace another nor make the report partial.
+      deniedIfListed: [...deniedIfListed, ...coveredFailures],
       failing,
       lostRoles,
       doubtful,
@@ -142,8 +146,6 @@ export class UnsyncedAssessor {
       return { problem: 'maintenance', denied: [statements.inService(id)] }
     const lost = service === undefined ? [] : this.#lostRoles(service)
     if (lost.length > 0) return { problem: 'lost-role', denied: [...lost, statements.tagsOverridden(id)] }
-    const covered = id !== '' && verdict === 'critical' ? this.#coveredFailure(id, verdicts) : undefined
-    if (covered !== undefined) return { problem: 'critical', denied: [statements.checkPasses(covered)] }
     if (verdict === 'fine' || (verdict === 'critical' && !this.#mayPass(id))) return undefined
     if (id !== '') return { problem: verdict, denied: [OF_INSTANCE[verdict](id)] }
     // The node's checks take out every instance, so the leader must see that the catalog has the one that fails.

@@ -36,7 +36,10 @@ export interface Statements {
   held: readonly string[]
   /** By instance, the most important first. The statements of one instance are listed together or not at all. */
   denied: readonly (readonly string[])[]
-  /** About rows and tags that the catalog probably lacks. They share the remaining room with the filter. */
+  /**
+   * About rows and tags that the catalog probably lacks, and instances that are out of discovery already. They share
+   * the remaining room with the filter.
+   */
   deniedIfListed?: readonly string[]
 }
 
