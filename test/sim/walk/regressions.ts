@@ -87,5 +87,7 @@ export const REGRESSIONS = {
     'servers=1 clients=2 tokens database: database c1 port node-check no-agent-token fail node-fails revoke',
   'a dead instance that no token may withdraw stays out when its maintenance ends':
     'servers=1 tokens database: database c2 all narrow-agent-token fail revoke maintenance',
+  "a file's tags yield to the catalog's after a reboot, under enable_tag_override":
+    'servers=1 clients=2 database: database c1 port in-file as-replica override promote reboot',
   'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }

@@ -50,6 +50,11 @@ export class Deployment {
     return (this.has('tool') || this.has('txn-tool')) && !this.has('conditional')
   }
 
+  /** At a start, the file replaces what the API has registered, and `enable_tag_override` prefers the catalog's tags. */
+  get adoptsTagsAtStart(): boolean {
+    return this.#isInFile && this.has('override')
+  }
+
   get hasNodeCheck(): boolean {
     return this.has('node-check') || this.isNodeCheckDenied
   }

@@ -5,6 +5,7 @@ import { raftServers } from '../../operator.ts'
 import { RESTART_STEPS } from '../../steps/restart.ts'
 import { deleteToken, type Token } from '../tokens.ts'
 import type { Deployment } from './deployment.ts'
+import { lostRoles } from './expectation.ts'
 import { EVENT_MS, type Scenario } from './scenario.ts'
 
 type Event = (scenario: Scenario) => Promise<boolean>
@@ -39,6 +40,10 @@ export const EVENTS: Record<string, Event> = {
   restart: async ({ walk, agent, deployment }) =>
     !deployment.hasUnwrittenFile && (await RESTART_STEPS.restart!.take(walk, [agent.id])) === undefined,
   async reboot(scenario) {
+    const { deployment, situation } = scenario
+    const hasUnsyncedTags = situation.listed.some(({ tags }) => tags.join() !== situation.wanted.tags.join())
+    // An agent that remembers a lost role keeps its own tags.
+    scenario.hasUnknownTags ||= deployment.adoptsTagsAtStart && hasUnsyncedTags && lostRoles(situation).length === 0
     scenario.excuse(BOUNDS_MS.start)
     await reconfigure(scenario.walk, scenario.agent, 'kill')
     return true

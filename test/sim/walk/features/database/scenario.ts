@@ -32,6 +32,8 @@ export class Scenario {
   isRevoked = false
   /** Whether the agent has failed a request, whose effect is then unknown. */
   isUnknown = false
+  /** Whether the agent may have exchanged its tags for the catalog's. */
+  hasUnknownTags = false
   /** Whether the node has been out of service. */
   hasNodeFailed = false
   readonly #observer: Agent
@@ -85,7 +87,8 @@ export class Scenario {
     const { walk, situation } = this
     this.#updateSituation()
     for (const lookup of this.#lookups) {
-      const expected = this.isUnknown ? 'either' : expectationOf(situation, lookup.tag)
+      const isUnknown = this.isUnknown || (this.hasUnknownTags && lookup.tag !== '')
+      const expected = isUnknown ? 'either' : expectationOf(situation, lookup.tag)
       if (expected !== lookup.expected) Object.assign(lookup, { expected, dueAt: since + boundMs })
     }
     if (this.#lookups[0]!.expected !== 'present') this.#dependents.clear()
