@@ -28,7 +28,8 @@ suite('agent self-description', { skip }, () => {
     )
     assert.deepEqual(Object.keys(ours!).sort(), Object.keys(theirs!).sort())
     for (const { Config } of [ours!, theirs!]) assert.match(String(Config!.BuildDate), /^[\d-]{10}T[\d:]{8}Z$/)
-    const config = ({ Config }: Sections) => ({ ...Config, NodeID: '', BuildDate: '' })
+    // A release of Consul names its commit.
+    const config = ({ Config }: Sections) => ({ ...Config, NodeID: '', BuildDate: '', Revision: '' })
     assert.deepEqual(config(ours!), config(theirs!))
     assert.deepEqual(ours!.Meta, theirs!.Meta)
     assert.deepEqual(Object.keys(ours!.Coord!), Object.keys(theirs!.Coord!))
