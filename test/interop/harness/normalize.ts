@@ -53,7 +53,9 @@ export function comparable(
   if (/^\/v1\/(connect\/intentions|operator\/autopilot\/(health|state)|internal\/federation-state)/.test(url)) {
     text = maskTimes(text)
   }
-  if (url.startsWith('/v1/agent/version')) text = text.replace(/("BuildDate": ?")[\d-]+T[\d:]+Z/, '$1<moment>')
+  // A release of Consul also names its commit.
+  if (url.startsWith('/v1/agent/version'))
+    text = text.replace(/("BuildDate": ?")[\d-]+T[\d:]+Z/, '$1<moment>').replace(/("SHA": ?")[\da-f]+/, '$1')
   // The body repeats the index of the header.
   if (url.startsWith('/v1/operator/usage'))
     text = text.replace(new RegExp(`("Index": ?)${/^X-Consul-Index: (\d+)/m.exec(text)?.[1]}\\b`), '$1<index>')
