@@ -53,7 +53,7 @@ function readCached(walk: Walk, service: string, agent: Agent): void {
 }
 
 function lookUp(walk: Walk, service: string, agent: Agent): void {
-  const answers = new Answers(walk, service, 'DNS')
+  const answers = new Answers(walk, service, walk.plan.features.includes('dns-cache') ? 'cached DNS' : 'DNS')
   let knownAt: AgentProcess | undefined
   let hadServersAt: Instant = 0
   walk.repeat(POLL_MS, async () => {
