@@ -18,6 +18,7 @@ const LONG_NAMES: Record<string, string> = {
 }
 /** A group of short options: those without a value, then at most one with a value, and that value. */
 const SHORT_OPTIONS = /^-([159bdefhknoqvwyzDEKLNRZ]*)(.?)(.*)/s
+const COMMENT_START = /\s#/
 
 /**
  * @param args of the process. The user `dnsmasq` can change them, so they must only be read, never run.
@@ -28,9 +29,10 @@ export function readDnsmasqOptions(args: readonly string[]): string[] {
   const isNew = (path: string) => !visited.has(path) && visited.add(path).has(path)
 
   function expand(line: string): string[] {
-    const [, kind, value = ''] = /^conf-(file|dir)\s*=\s*(.*?)(?:\s+#.*)?$/.exec(line.trim()) ?? []
+    const [, kind, rest = ''] = /^conf-(file|dir)\s*=(.*)/.exec(line.trim()) ?? []
     if (kind === undefined) return [line]
-    const [name = '', ...filters] = value.replaceAll('"', '').split(/\s*,\s*/)
+    const [value = ''] = rest.trim().split(COMMENT_START)
+    const [name = '', ...filters] = value.split(',').map((part) => part.replaceAll('"', '').trim())
     const path = resolve('/', name)
     if (!isNew(path)) return []
     const files = kind === 'file' ? [path] : filesIn(path, filters).filter(isNew)

@@ -72,8 +72,10 @@ const isSecretName = (name: string) => SECRET_WORD.test(name) || SECRET_PARAMETE
 const isSecret = (name: string, value: string) =>
   isSecretName(name) && !HARMLESS_VALUE.test(value) && !CHOICE.test(`${name}=${value}`)
 
+const SCHEME_END = /:\/\//g
 /** A password that is not escaped can hold any character. */
-const USER_INFO = /:\/\/(?:[^\s/@:]{0,256}:\S{0,512}|[^\s/@]{1,512})@/g
+const USER_INFO = /^(?:[^\s/@:]*:\S*|[^\s/@]+)@/
+const USER_INFO_CHARS_MAX = 770
 /** The name in `name=value`, `Name: value` or `"name": "value"`, with the scheme if it is an `Authorization`. */
 const VALUE_NAME = /(?<![\w-])([\w-]{1,256})(?:=["']?|["']?: ?["']?)(?:(?:bearer|basic) )?/gi
 const VALUE = /[^\s&"']*/y
@@ -81,7 +83,7 @@ const SECRET_VARIABLE = /_(pass|pwd|key)$/i
 
 /** @param variables the container's, as `NAME=VALUE`: a check can print one without its name */
 export function withoutCredentials(output: string, variables: readonly string[] = []): string {
-  let text = output.replace(USER_INFO, `://${HIDDEN}@`)
+  let text = withoutUserInfo(output)
   for (const variable of variables) {
     const [, name = '', value = ''] = /^(\w+)=(.*)$/s.exec(variable) ?? []
     if (SECRET_WORD.test(name) || SECRET_VARIABLE.test(name)) text = withoutSecret(text, value)
@@ -93,6 +95,20 @@ export function withoutCredentials(output: string, variables: readonly string[] 
     VALUE.lastIndex = index + start.length
     redacted += text.slice(end, VALUE.lastIndex) + (VALUE.exec(text)![0] === '' ? '' : HIDDEN)
     end = VALUE.lastIndex
+  }
+  return redacted + text.slice(end)
+}
+
+function withoutUserInfo(text: string): string {
+  let redacted = ''
+  let end = 0
+  for (const { 0: separator, index } of text.matchAll(SCHEME_END)) {
+    if (index < end) continue
+    const start = index + separator.length
+    const [userInfo] = USER_INFO.exec(text.slice(start, start + USER_INFO_CHARS_MAX)) ?? []
+    if (userInfo === undefined) continue
+    redacted += `${text.slice(end, start)}${HIDDEN}@`
+    end = start + userInfo.length
   }
   return redacted + text.slice(end)
 }
