@@ -16,7 +16,7 @@ export interface Secrets {
 const IDS_MAX = 65_536
 /** Maximum number of other secrets, such as agent tokens and gossip keys. Each is searched for separately. */
 const OTHER_SECRETS_MAX = 64
-const SECRET_LENGTH_MIN = 6
+export const SECRET_LENGTH_MIN = 6
 
 /** Redacts a secret that only the caller knows. */
 export function withoutSecret(text: string, secret: string): string {

@@ -72,11 +72,16 @@ test("a credential withholds all of the container's routes", () => {
 test("a HEALTHCHECK's output is redacted", () => {
   const outputOf = (Output: string) => {
     const State = { Health: { Status: 'unhealthy', Log: [{ Output }] } }
-    return containerOf({ Id: 'a', State, Config: { Env: ['DB_PASS=hunter2', 'MODE=refused'] } }).healthOutput
+    const Env = ['DB_PASS=hunter2', 'API_KEY=P@ssw0rd', 'MODE=refused']
+    return containerOf({ Id: 'a', State, Config: { Env } }).healthOutput
   }
   for (const [output, expected] of Object.entries({
     'GET http://me:p@s/s@db:80/ refused': 'GET http://hidden@db:80/ refused',
     'https://abc@git/': 'https://hidden@git/',
+    'smtp://me@corp.example:abc@mail:587': 'smtp://hidden@mail:587',
+    'jdbc:sqlserver://db:1433;user=sa;password=P@ssw0rd refused': 'jdbc:sqlserver://hidden refused',
+    '{"url":"http://api:80/","login":"P@ssw0rd"}': '{"url":"http://hidden"}',
+    'http://me:abc;pass=def@db refused': 'http://hidden refused',
     'wget: "/up?a=1&apikey=abc&b=2"': 'wget: "/up?a=1&apikey=hidden&b=2"',
     '> Authorization: Bearer abc.def\n< 401': '> Authorization: Bearer hidden\n< 401',
     'host=db password=abc {"token":"abc"}': 'host=db password=hidden {"token":"hidden"}',

@@ -2,7 +2,7 @@
  * Recognizes credentials in what the sync would publish: Traefik's labels, and the output of checks. A label that counts
  * costs its container all routes, so those rules are narrow. Output only loses a word, so its rules are wide.
  */
-import { withoutSecret } from '../../../base/logging/secrets.ts'
+import { SECRET_LENGTH_MIN } from '../../../base/logging/secrets.ts'
 import { HIDDEN } from '../../../base/text/without-password.ts'
 
 const SECRET_WORD =
@@ -73,42 +73,57 @@ const isSecret = (name: string, value: string) =>
   isSecretName(name) && !HARMLESS_VALUE.test(value) && !CHOICE.test(`${name}=${value}`)
 
 const SCHEME_END = /:\/\//g
-/** A password that is not escaped can hold any character. */
-const USER_INFO = /^(?:[^\s/@:]*:\S*|[^\s/@]+)@/
+/** A password that is not escaped can hold any character, and a user can be an email address. */
+const USER_INFO = /^(?:[^\s/:]*:\S*|[^\s/]+)@/
 const USER_INFO_CHARS_MAX = 770
 /** The name in `name=value`, `Name: value` or `"name": "value"`, with the scheme if it is an `Authorization`. */
 const VALUE_NAME = /(?<![\w-])([\w-]{1,256})(?:=["']?|["']?: ?["']?)(?:(?:bearer|basic) )?/gi
 const VALUE = /[^\s&"']*/y
 const SECRET_VARIABLE = /_(pass|pwd|key)$/i
 
-/** @param variables the container's, as `NAME=VALUE`: a check can print one without its name */
+type Span = readonly [start: number, end: number]
+
+/**
+ * Every rule reads the original output, because one rule's replacement can remove what another would recognize.
+ * @param variables the container's, as `NAME=VALUE`: a check can print one without its name
+ */
 export function withoutCredentials(output: string, variables: readonly string[] = []): string {
-  let text = withoutUserInfo(output)
-  for (const variable of variables) {
-    const [, name = '', value = ''] = /^(\w+)=(.*)$/s.exec(variable) ?? []
-    if (SECRET_WORD.test(name) || SECRET_VARIABLE.test(name)) text = withoutSecret(text, value)
-  }
+  const isHidden = new Uint8Array(output.length)
+  for (const spans of [userInfoSpans(output), variableSpans(output, variables), namedValueSpans(output)])
+    for (const [start, end] of spans) isHidden.fill(1, start, end)
   let redacted = ''
-  let end = 0
-  for (const { 0: start, 1: name, index } of text.matchAll(VALUE_NAME)) {
-    if (index < end || !isSecretName(name!)) continue
-    VALUE.lastIndex = index + start.length
-    redacted += text.slice(end, VALUE.lastIndex) + (VALUE.exec(text)![0] === '' ? '' : HIDDEN)
-    end = VALUE.lastIndex
+  for (let i = 0; i < output.length; i++) {
+    if (!isHidden[i]) redacted += output[i]
+    else if (!isHidden[i - 1]) redacted += HIDDEN
   }
-  return redacted + text.slice(end)
+  return redacted
 }
 
-function withoutUserInfo(text: string): string {
-  let redacted = ''
-  let end = 0
+function* userInfoSpans(text: string): Generator<Span> {
   for (const { 0: separator, index } of text.matchAll(SCHEME_END)) {
-    if (index < end) continue
     const start = index + separator.length
     const [userInfo] = USER_INFO.exec(text.slice(start, start + USER_INFO_CHARS_MAX)) ?? []
-    if (userInfo === undefined) continue
-    redacted += `${text.slice(end, start)}${HIDDEN}@`
-    end = start + userInfo.length
+    if (userInfo !== undefined) yield [start, start + userInfo.length - '@'.length]
   }
-  return redacted + text.slice(end)
+}
+
+function* variableSpans(text: string, variables: readonly string[]): Generator<Span> {
+  for (const variable of variables) {
+    const [, name = '', value = ''] = /^(\w+)=(.*)$/s.exec(variable) ?? []
+    const holdsSecret = (SECRET_WORD.test(name) || SECRET_VARIABLE.test(name)) && value.length >= SECRET_LENGTH_MIN
+    if (!holdsSecret) continue
+    for (let start = text.indexOf(value); start >= 0; start = text.indexOf(value, start + value.length))
+      yield [start, start + value.length]
+  }
+}
+
+function* namedValueSpans(text: string): Generator<Span> {
+  let end = 0
+  for (const { 0: label, 1: name, index } of text.matchAll(VALUE_NAME)) {
+    if (index < end || !isSecretName(name!)) continue
+    const start = index + label.length
+    VALUE.lastIndex = start
+    end = start + VALUE.exec(text)![0].length
+    yield [start, end]
+  }
 }
