@@ -51,3 +51,11 @@ test('a watch has kept a thing only if another reader has too', () => {
   assert.deepEqual(losses(ours, recordingOf({ watch: '|++++++', DNS: '+++-+++' })), [])
   assert.deepEqual(losses(ours, recordingOf({ watch: '|++++++', DNS: '+++++++' })), ['watch lacks web (at 12 s)'])
 })
+
+test('a reader at another agent does not confirm a watch, since a partition may separate the two', () => {
+  const ours = recordingOf({ 'watch at c2': '|++-+++' })
+  const confirmedBy = (reader: string) => losses(ours, recordingOf({ 'watch at c2': '|++++++', [reader]: '+++++++' }))
+  assert.deepEqual(confirmedBy('DNS at c1'), [])
+  assert.equal(confirmedBy('DNS at c2').length, 1)
+  assert.equal(confirmedBy('the catalog').length, 1)
+})

@@ -109,10 +109,17 @@ export function lossesBeside(ours: Recording, theirs: Recording): Map<string, st
   return losses
 }
 
-/** A watch or a cache that no other reader confirms has only missed the loss, as after a restore. */
+const agentOf = (reader: string) => reader.split(' at ')[1]
+
+/**
+ * A watch or a cache that no other reader confirms has only missed the loss, as after a restore, or when a partition has
+ * cut off its server. A reader at another agent confirms nothing, since it may be on the other side of the partition.
+ */
 function keeps(readers: Record<string, Sample[]>, reader: string, at: Instant | undefined): boolean {
   const isKeptBy = (name: string) => at !== undefined && isKeptAround(readers[name] ?? [], at)
-  return isKeptBy(reader) && Object.keys(readers).some((name) => !LAGGING_READERS.test(name) && isKeptBy(name))
+  const canConfirm = (name: string) =>
+    !LAGGING_READERS.test(name) && (agentOf(name) === undefined || agentOf(name) === agentOf(reader))
+  return isKeptBy(reader) && Object.keys(readers).some((name) => canConfirm(name) && isKeptBy(name))
 }
 
 /** Without an answer just before and just after that moment, nothing shows that it was there. */
