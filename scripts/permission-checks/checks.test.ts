@@ -1,7 +1,7 @@
 /** Permission checks are found, record their refusals, and can be disabled one at a time. */
 import assert from 'node:assert/strict'
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
@@ -34,7 +34,8 @@ const FILES = {
   console.log(...(await Promise.all(outcomes)), ...listing.next().value)`,
 }
 
-const root = mkdtempSync(join(tmpdir(), 'proconsul-checks-'))
+// Node.js names modules by their real paths, and a Mac's temporary folder is behind a link.
+const root = realpathSync(mkdtempSync(join(tmpdir(), 'proconsul-checks-')))
 after(() => rmSync(root, { recursive: true }))
 mkdirSync(join(root, 'src'))
 for (const [file, text] of Object.entries(FILES)) writeFileSync(join(root, file), text)

@@ -59,6 +59,7 @@ test('only a snapshot that lacks space gets the advice to free some', async () =
 })
 
 test('the free space is unknown on a file system without a size, and for a missing folder', async () => {
-  // Linux reports no blocks for /proc, and other systems lack it.
-  for (const path of ['/proc', 'missing']) assert.equal(await openLogFiles(path).freeBytes!(), undefined)
+  // Linux reports no blocks for /proc.
+  const paths = process.platform === 'linux' ? ['/proc', 'missing'] : ['missing']
+  for (const path of paths) assert.equal(await openLogFiles(path).freeBytes!(), undefined)
 })
