@@ -26,7 +26,7 @@ const FILES = {
   export function root() { throw new TypeError('permission-denied') }`,
   'a.test.ts': `import * as methods from './src/methods.ts'
   const can = { allowed: (resource, access, name) => name === 'open' }
-  const outcome = (run) => Promise.try(run).then(() => 'served', () => 'refused')
+  const outcome = (run) => (async () => run())().then(() => 'served', () => 'refused')
   const listing = methods.list(can, ['open', 'secret'])
   listing.next()
   methods.remove(can, 'open')
