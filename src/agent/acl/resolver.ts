@@ -19,6 +19,7 @@ import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
 import { ConsulError, ERRORS } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
+import { type CatchUp, NewTokens } from './new-tokens.ts'
 import { type LocalAcls, RemoteResolver, type WatchChanges } from './remote-resolver.ts'
 import { type ResolveToken, staticToken, UNRESTRICTED } from './resolved-token.ts'
 import { stateResolver } from './state-resolver.ts'
@@ -60,6 +61,8 @@ export interface ServerResolverDeps extends ResolverDeps {
   serverSecret: string
   /** Whether the state has all that was committed before this server started. Absent if it is used only then. */
   isCaughtUp?(): boolean
+  /** Absent if the state follows no leader. */
+  catchUp?: CatchUp
 }
 
 /** Clients discard a token that is not found, and agents cache that answer. After this one they retry. */
@@ -89,22 +92,29 @@ export function serverResolver(deps: ServerResolverDeps): ResolveToken {
   const isAuthoritative = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
   const isServerSecret = (secret: string) =>
     secretsEqual(deps.serverSecret, secret) || secretsEqual(serverManagementToken(store), secret)
+  const newTokens = deps.catchUp && new NewTokens(host, deps.catchUp)
   const resolveOther: ResolveToken = (secret) => {
     if (isServerSecret(secret)) return SERVER_ACCESS
     if (remote !== undefined && !isAuthoritative()) return remote.resolve(secret)
     if (secret === ANONYMOUS_SECRET) return staticToken(compile([], ANONYMOUS_TOKEN_ID))
-    throw deps.isCaughtUp?.() === false ? new ConsulError('no-leader', NOT_CAUGHT_UP) : unknownToken(store)
+    if (deps.isCaughtUp?.() === false) throw new ConsulError('no-leader', NOT_CAUGHT_UP)
+    const retried = newTokens?.retry(secret, () => resolveLocal(secret))
+    if (retried === undefined) throw unknownToken(store)
+    return droppable(retried.then((found) => found ?? Promise.reject(unknownToken(store))))
   }
   const resolve: ResolveToken = (secret) => {
     const resolved = storesTokens ? resolveLocal(secret) : undefined
     if (!(resolved instanceof Promise)) return resolved ?? resolveOther(secret)
-    const pending = resolved.then((found) => found ?? resolveOther(secret))
-    pending.catch(ignoreError('callers that need a synchronous result drop the promise, and the others get its error'))
-    return pending
+    return droppable(resolved.then((found) => found ?? resolveOther(secret)))
   }
   const lookupTurns = (secret: string) =>
     remote === undefined || isAuthoritative() || isServerSecret(secret) ? undefined : remote.lookupTurns(secret)
   return withAgentTokens(deps, resolve, lookupTurns)
+}
+
+function droppable<T>(pending: Promise<T>): Promise<T> {
+  pending.catch(ignoreError('callers that need a synchronous result drop the promise, and the others get its error'))
+  return pending
 }
 
 function localAcls(store: Store): LocalAcls {

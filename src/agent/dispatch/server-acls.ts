@@ -12,6 +12,7 @@ import type { ResolverDeps } from '../acl/resolver.ts'
 import { serverResolver } from '../acl/resolver.ts'
 import type { Pools } from '../network/gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
+import { leaderCatchUp } from './reads/leader-catch-up.ts'
 import { watchAclChanges } from './servers/acl-watcher.ts'
 import type { Forwarding } from './servers/forwarding.ts'
 
@@ -57,6 +58,7 @@ export function openServerAcls(
   const resolveToken = serverResolver({
     serverSecret,
     isCaughtUp,
+    catchUp: leaderCatchUp({ host, store, replica, pool }),
     config,
     host,
     tokens,

@@ -65,7 +65,13 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
     decodeReply(method, await channel.call('rpc', { method, args }, context?.signal))
   const tokens = { get: (kind: keyof Settings['tokens']) => settings.tokens[kind] }
   const log = host.log.named('server').named('acl')
-  const resolveToken = serverResolver({ config, host, tokens, store, log, caller: { call }, serverSecret: '' })
+  /** The main thread catches up with the leader before it refuses the token, and this worker then with it. */
+  function awaitToken(Token: string): Promise<unknown> | undefined {
+    if (status.isLeader()) return undefined
+    return call('ACL.TokenRead', { Token, TokenID: Token, TokenIDType: 'secret', AllowStale: true }).then(catchUp)
+  }
+  const resolverDeps = { config, host, tokens, store, log, caller: { call }, serverSecret: '', catchUp: awaitToken }
+  const resolveToken = serverResolver(resolverDeps)
   if (host.callers !== undefined)
     host.callers.identityOf = (token, activity) => identityOf(resolveToken, token, activity)
   if (host.denials !== undefined) host.denials.tokens = { resolveToken, defaultToken: () => tokens.get('default') }

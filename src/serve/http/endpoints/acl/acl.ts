@@ -192,17 +192,35 @@ export const tokenById = itemHandler('token AccessorID', {
   PUT: (exchange) => writeToken(exchange, false),
   DELETE: deleteHandler('token', 'ACL.TokenDelete', (TokenID) => ({ TokenID })),
 })
-export const ownToken = requireAcls((exchange) =>
-  readHandler(
-    'token',
-    'ACL.TokenRead',
-    // Knowing a token's secret is sufficient to read it, so the RPC carries no ACL token of its own.
-    // Nothing is authorized by the result, so a stale read may be of any age: operators log in with it during outages.
-    () => ({ TokenID: token(exchange), TokenIDType: 'secret' as const, Token: '', MaxStaleDuration: UNKNOWN_AGE }),
-    ({ Token }) => Token,
-    aclTokenJson,
-  )(exchange),
+const readOwnToken = readHandler(
+  'token',
+  'ACL.TokenRead',
+  // Knowing a token's secret is sufficient to read it, so the RPC carries no ACL token of its own.
+  // Nothing is authorized by the result, so a stale read may be of any age: operators log in with it during outages.
+  (exchange) => ({
+    TokenID: token(exchange),
+    TokenIDType: 'secret' as const,
+    Token: '',
+    MaxStaleDuration: UNKNOWN_AGE,
+  }),
+  ({ Token }) => Token,
+  aclTokenJson,
 )
+export const ownToken = requireAcls(async (exchange) => {
+  try {
+    return await readOwnToken(exchange)
+  } catch (error) {
+    if (!(error instanceof ConsulError && error.code === 'acl-not-found' && readOptions(exchange).AllowStale))
+      throw error
+    // The token may be new. Resolving it makes a follower catch up.
+    try {
+      await exchange.backend.authorize(token(exchange))
+    } catch {
+      throw error
+    }
+    return readOwnToken(exchange)
+  }
+})
 export const tokens = listHandler(
   'ACL.TokenList',
   ({ Tokens }) => Tokens,
