@@ -8,6 +8,8 @@ export interface LoadedLog {
   last: Index
   /** Set if acknowledged entries are unreadable. `entries` then ends before the first of them. */
   lost?: LostLog | undefined
+  /** What `noteApplied` has last stored, unless an earlier release has used the log since. */
+  applied?: LogEnd | undefined
 }
 
 export interface LostLog {
@@ -39,6 +41,8 @@ export interface LogDisk {
     hardState: HardState | null
     compactTo: number | null
   }): Promise<void>
+  /** Stores the last applied entry within a second, and at `close`. Absent if the disk stores nothing. */
+  noteApplied?(entry: LogEnd): void
   /**
    * Returns a description of the shortage if the disk has only the space needed for compaction left; undefined if there
    * is enough space.

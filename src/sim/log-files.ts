@@ -115,6 +115,7 @@ export class SimLogFiles {
         const file = fileOf(name)
         return {
           write: async (at, bytes) => {
+            if (at + bytes.length > file.cached.length) grow(file, at + bytes.length)
             file.cached.set(bytes, at)
             const sectors: number[] = []
             for (let n = Math.floor(at / SECTOR_BYTES); n * SECTOR_BYTES < at + bytes.length; n++) sectors.push(n)
@@ -145,6 +146,12 @@ export class SimLogFiles {
       wake: (afterMs, run) => world.after(afterMs, () => live() && run()),
     }
   }
+}
+
+/** The new size is durable at once, so a power loss can leave zeros in place of the new bytes. */
+function grow(file: SimFile, bytes: number): void {
+  file.cached = new Uint8Array(Buffer.concat([file.cached], bytes))
+  file.stored = new Uint8Array(Buffer.concat([file.stored], bytes))
 }
 
 function store({ cached, stored }: SimFile, sector: number): void {

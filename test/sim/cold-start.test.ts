@@ -1,7 +1,8 @@
-/** After a restart of all servers, their state is that of the last snapshot until they have elected a leader. */
+/** After a restart of all servers, none answers from its last snapshot, which lacks the later changes. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Datacenter, runIn } from './agents/datacenter.ts'
+import { Datacenter, ROOT, runIn } from './agents/datacenter.ts'
+import { bodyOf } from './agents/machine.ts'
 
 const [FORMER, CURRENT] = ['198.51.100.1', '198.51.100.2']
 const SNAPSHOT_ENTRIES = 100
@@ -17,8 +18,8 @@ async function stopAfterChange(dc: Datacenter): Promise<void> {
   for (let n = 0; n < SNAPSHOT_ENTRIES; n++) await dc.send(`PUT /v1/kv/${n}`)
   await dc.sleep(5_000)
   assert.equal(await register(CURRENT), '200 true')
-  await dc.sleep(1_000)
-  for (const server of dc.servers) server.crash()
+  await dc.sleep(1_500)
+  for (const server of dc.servers) server.powerOff()
 }
 
 const staleRead = (dc: Datacenter) => dc.send('GET /v1/catalog/service/db?stale', '', { at: dc.servers[0]! })
@@ -38,12 +39,34 @@ test('no stale read returns the snapshot during the election', () =>
     await expectNoFormerAddress(dc)
   }))
 
-test('a server serves its snapshot only until it reaches a majority', () =>
+test('a server that returns alone serves what it had applied, not its snapshot', () =>
   runIn(new Datacenter(3, { ofServers }), async (dc) => {
     await stopAfterChange(dc)
-    await dc.servers[0]!.start()
-    assert.ok((await staleRead(dc)).includes(FORMER))
+    const [alone] = dc.servers
+    await alone!.start()
+    assert.ok((await staleRead(dc)).includes(CURRENT))
+    for (const at of [alone!, dc.client]) assert.deepEqual(await dc.resolve('db.service.consul', at, 20_000), [CURRENT])
+    // A restart without a leader in between forgets nothing.
+    alone!.powerOff()
+    await alone!.start()
+    const saved = await alone!.request('/v1/snapshot?stale', { headers: { 'x-consul-token': ROOT } })
+    await bodyOf(saved)
+    const [node] = JSON.parse(
+      (await dc.send('GET /v1/catalog/nodes?stale&filter=Node==external', '', { at: alone! })).slice(4),
+    )
+    assert.equal(node.Address, CURRENT)
+    assert.ok(Number(saved.header('x-consul-index')) >= node.ModifyIndex)
     await dc.servers[1]!.start()
     await dc.sleep(POLLS_MS)
     await expectNoFormerAddress(dc)
+  }))
+
+test('a server that does not know what it had applied serves nothing without a leader', () =>
+  runIn(new Datacenter(3, { ofServers }), async (dc) => {
+    await stopAfterChange(dc)
+    const [alone] = dc.servers
+    alone!.disk.forgetAppliedEntry()
+    await alone!.start()
+    assert.match(await staleRead(dc), /^500 No cluster leader/)
+    assert.match(await dc.send('GET /v1/snapshot?stale', '', { at: alone! }), /^500 .*its state is incomplete/)
   }))

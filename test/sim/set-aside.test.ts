@@ -39,8 +39,10 @@ class Takeover extends Datacenter {
     return [Number(raft.last_log_index), Number(raft.last_log_term)]
   }
 
+  /** Afterwards the victim knows of no entry that it is committed, as at the first start of this version. */
   async restart(): Promise<void> {
     this.victim.crash()
+    this.victim.disk.forgetAppliedEntry()
     await this.victim.start()
   }
 
@@ -121,6 +123,17 @@ test('the log is saved before it is truncated after a restart', () =>
     await dc.append([1, 1])
     assert.equal(await dc.followsLeader(), false)
     await dc.append([1, 1])
+    await dc.assertSaved()
+  }))
+
+test('a state that was replayed after a restart is saved before a snapshot replaces it', () =>
+  runIn(new Takeover(), async (dc) => {
+    await dc.prepare()
+    dc.victim.crash()
+    await dc.victim.start()
+    await dc.append([1, 1])
+    assert.equal(await dc.followsLeader(), false)
+    await dc.install(2)
     await dc.assertSaved()
   }))
 

@@ -233,8 +233,9 @@ export class Dispatch implements Caller {
       return await this.#leader.call(method, args, { ...context, isRemote: false }, runLocal, { holdMs, ifForwarded })
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'no-leader')) throw error
-      // The snapshot may be hours old, and an election takes only seconds.
+      // Other servers may have gone on for hours, and an election takes only seconds.
       if (stall === undefined && condition?.expectsLeader()) throw error
+      if (!replica.hasServedState()) throw error
       this.#hasWaitedInVain = true
       return runLocal(args, context)
     }

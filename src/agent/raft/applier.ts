@@ -53,6 +53,8 @@ export interface ApplierDeps {
   transport: Transport
   /** Metadata of the snapshot that the state was loaded from. */
   restored: SnapshotMeta | null
+  /** The last entry that was applied before the restart, if that is known. */
+  appliedBefore?: LogEnd | undefined
   /** Index of the first loaded entry that this version cannot apply (`findUnreadableEntry`). */
   unreadable: Index | undefined
   marks?: EntryMarks
@@ -118,7 +120,9 @@ export class Applier {
   start(): void {
     if (this.#unreadable !== undefined) this.#raft.send({ kind: 'abstain', on: true })
     // No leader may be left to announce the commit index.
-    for (const entry of this.#deps.marks?.all() ?? []) this.#raft.send({ kind: 'committed', entry })
+    const { marks, appliedBefore } = this.#deps
+    for (const entry of marks?.all() ?? []) this.#raft.send({ kind: 'committed', entry })
+    if (appliedBefore !== undefined) this.#raft.send({ kind: 'committed', entry: appliedBefore })
   }
 
   stop(): void {

@@ -8,7 +8,7 @@
 import type { Log } from '../../base/logging/log.ts'
 import type { Instrument } from '../../base/metrics/metrics.ts'
 import type { Index, Instant, WallMs } from '../../base/text/units.ts'
-import type { SnapshotMeta } from '../../core/raft/messages.ts'
+import type { LogEnd, SnapshotMeta } from '../../core/raft/messages.ts'
 import type { PersistedState } from '../../core/raft/raft.ts'
 import type { Store } from '../../core/store/store.ts'
 import { REPLACE_DATA_DIR } from '../../host/disk/error.ts'
@@ -23,6 +23,8 @@ import { type LocalServer, recoverLostEntries } from './lost-log.ts'
 export interface OpenedState {
   store: Store
   saved: PersistedState
+  /** The last entry that this server had applied before it stopped, if that is known. */
+  appliedBefore?: LogEnd | undefined
   /** When the loaded snapshot was taken, if its ID tells. */
   snapshotTakenAt?: WallMs | undefined
   /** Set if the newest snapshot is a seed, which is not loaded (seed.ts). */
@@ -91,7 +93,7 @@ export async function openState(
     meter?.restored.add(meter.now() - startedAt)
   }
   const snapshotTakenAt = found === null ? undefined : timeOfSnapshotId(decodeMeta(found.meta).id)
-  return { store, saved, seed, snapshotTakenAt, logDisk, snapshots, retained, chunks }
+  return { store, saved, appliedBefore: loaded.applied, seed, snapshotTakenAt, logDisk, snapshots, retained, chunks }
 }
 
 /**

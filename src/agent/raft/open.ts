@@ -179,6 +179,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     chunks,
     transport,
     restored: saved.snapshot,
+    appliedBefore: opened.appliedBefore,
     snapshotTakenAt: opened.snapshotTakenAt,
     unreadable: findUnreadableEntry(saved.entries),
     marks,

@@ -66,6 +66,11 @@ export interface Replica {
   observe(observer: ReplicaObserver | undefined): void
   /** Whether this server has applied everything that was committed when it first heard from a leader. */
   isCaughtUp(): boolean
+  /**
+   * Whether the state has all that this server has served, also before a restart. A snapshot alone may be days older.
+   * @returns undefined if this server does not know what that was, and false while it replays its log up to there
+   */
+  hasServedState(): boolean | undefined
   /** Adds, promotes, demotes or removes a server; resolves once that is committed. */
   change(change: ServerChange): Promise<void>
   /** Transfers leadership to `to`, or to the most up-to-date voter. Rejects if the transfer fails. */
@@ -167,6 +172,7 @@ export function makeReplica(deps: ReplicaDeps): Replica {
       applier.observer = next
     },
     isCaughtUp: () => raft.isCaughtUp(),
+    hasServedState: () => driver.hasServedState(),
     status: () => raft.status(host.now()),
     role: () => driver.role,
     onRole(listener) {
@@ -217,11 +223,14 @@ class RaftDriver {
   readonly #waiters = new Waiters()
   readonly #reader: LogReader
   readonly #restores: Restores
+  /** The last entry that was applied while this server was caught up, in this process or an earlier one. */
+  #served: LogEnd | undefined
   #stopped = false
 
   constructor(deps: ReplicaDeps) {
     const { host, raft, disk, transport, log, snapshotTakenAt } = deps
     this.#deps = deps
+    this.#served = deps.appliedBefore
     this.meters = replicaMeters(host, { raft, snapshotTakenAt, applyingMs: () => this.applier.busyMs() })
     const driven = driveVital<RaftInput, RaftEffect>(
       { ...raft, take: () => this.#take() },
@@ -273,9 +282,22 @@ class RaftDriver {
     })
   }
 
+  hasServedState(): boolean | undefined {
+    const { applied, stall } = this.applier
+    if (this.#served !== undefined) return applied.index >= this.#served.index
+    // No server gets past an entry that fails.
+    return stall !== undefined && !stall.isUnknown && !stall.isPause && applied.index > 0 ? true : undefined
+  }
+
   /** The observer goes first: no thread may still rely on a lease when a vote or TimeoutNow is sent. */
   #take(): RaftEffect[] {
-    const effects = this.#deps.raft.take()
+    const { raft, disk } = this.#deps
+    const effects = raft.take()
+    const { applied } = this.applier
+    if (applied !== this.#served && raft.isCaughtUp()) {
+      this.#served = applied
+      disk.noteApplied?.(applied)
+    }
     this.applier.observer?.statusChanged()
     return effects
   }

@@ -98,11 +98,12 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
   }
 
   function watchLog(raftLog: LogDisk): LogDisk {
-    const { lowSpace, freeBytes, withReserve } = raftLog
+    const { noteApplied, lowSpace, freeBytes, withReserve } = raftLog
     return {
       load: (from) => raftLog.load(from),
       write: (batch) => watch.track(raftLog.write(batch)),
       ...(raftLog.read && { read: raftLog.read.bind(raftLog) }),
+      ...(noteApplied && { noteApplied: noteApplied.bind(raftLog) }),
       ...(lowSpace && { lowSpace: lowSpace.bind(raftLog) }),
       ...(freeBytes && { freeBytes: freeBytes.bind(raftLog) }),
       ...(withReserve && { withReserve: withReserve.bind(raftLog) }),

@@ -13,7 +13,7 @@ import { ignoreError } from '../../base/ignore-error.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Index } from '../../base/text/units.ts'
-import type { Entry } from '../../core/raft/messages.ts'
+import type { Entry, LogEnd } from '../../core/raft/messages.ts'
 import { DiskError, diskError, REPLACE_DATA_DIR } from '../disk/error.ts'
 import type { LogDisk } from '../host.ts'
 import { BatchEncoder, bodyOf, splitIntoRecords } from './batch.ts'
@@ -92,6 +92,7 @@ export async function openLog(options: LogOptions): Promise<LogDisk> {
       load: (from) => log.load(from),
       read: (from, to) => log.read(from, to),
       write: (change) => log.write(change),
+      noteApplied: (entry) => log.noteApplied(entry),
       lowSpace: () => log.lowSpace(),
       freeBytes: async () => options.files.freeBytes?.(),
       withReserve: (run) => log.withReserve(run),
@@ -142,7 +143,7 @@ class SegmentedLog implements LogDisk {
     this.log = log
     this.seal = seal
     this.encoder = new BatchEncoder(seal, () => this.pause(0))
-    this.marker = new TailMarker(files, log, recovered.names.includes(TAIL_MARKER))
+    this.marker = new TailMarker(files, log, recovered.names.includes(TAIL_MARKER), recovered.tail?.applied)
     this.witness = witness
     this.reserve = new Reserve(files, segmentBytes / 2, recovered.names.includes(RESERVE))
     this.segmentBytes = segmentBytes
@@ -174,7 +175,7 @@ class SegmentedLog implements LogDisk {
     const recovered = this.recovered ?? (await recover(this.files, this.seal, this.witness))
     const { entries, lost } = await readEntries(this.files, recovered, from, this.seal)
     this.recovered = undefined
-    return { hardState, entries, last, lost: recovered.lost ?? lost }
+    return { hardState, entries, last, lost: recovered.lost ?? lost, applied: recovered.tail?.applied }
   }
 
   async read(from: Index, to: Index): Promise<Entry[]> {
@@ -192,6 +193,10 @@ class SegmentedLog implements LogDisk {
       this.queue.push({ change, resolve, reject })
       this.writing ??= this.writeQueued()
     })
+  }
+
+  noteApplied(entry: LogEnd): void {
+    if (!this.closed) this.marker.noteApplied(entry)
   }
 
   /** When no further segment can be allocated, the last half segment is reserved for writes that free space. */

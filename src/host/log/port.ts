@@ -23,7 +23,7 @@ export interface LogFiles {
 }
 
 export interface LogFile {
-  /** Overwrites bytes within the file and resolves when they are durable. The buffer must not change until then. */
+  /** Overwrites or appends bytes, and resolves when they are durable. The buffer must not change until then. */
   write(at: number, bytes: Uint8Array): Promise<void>
   /** fdatasync: flushes the dirty pages of the file, including those of other writers. */
   sync(): Promise<void>

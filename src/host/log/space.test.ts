@@ -156,11 +156,11 @@ suite('the headroom for a snapshot', () => {
 suite('the tail marker', () => {
   const tailOf = (disk: SimLogFiles) => decodeTail(disk.files.get(TAIL_MARKER)!.stored)!
 
-  test('has a new term or segment before the write is acknowledged, and other batches within five seconds', async () => {
+  test('has a new term or segment before the write is acknowledged, and other batches within a second', async () => {
     const { disk, append, write, pass } = await start()
     for (const batch of [2, 3]) {
       await append(1)
-      await pass(4900)
+      await pass(900)
       assert.equal(tailOf(disk).batch, batch - 1)
       await pass(200)
       assert.equal(tailOf(disk).batch, batch)
@@ -172,14 +172,26 @@ suite('the tail marker', () => {
     assert.deepEqual(tailOf(disk), { segment: 2, batch: 6, term: 7 })
   })
 
+  test('has the applied entry within a second, until a release without that record writes it', async () => {
+    const { disk, log, append, pass } = await start()
+    await append(1)
+    const first = disk.files.get(TAIL_MARKER)!.stored.slice()
+    const applied = { index: 1, term: 1 }
+    log.noteApplied!(applied)
+    await pass(1100)
+    assert.deepEqual(tailOf(disk).applied, applied)
+    disk.files.get(TAIL_MARKER)!.stored.set(first)
+    assert.deepEqual(tailOf(disk), decodeTail(first))
+  })
+
   test('is written again after a failure', async () => {
     const { disk, append, pass } = await start()
     await append(1)
     disk.failures = 1
-    await pass(5100)
+    await pass(1100)
     assert.equal(disk.failures, 0)
     disk.flipBit(TAIL_MARKER, 20)
-    await pass(5100)
+    await pass(1100)
     assert.equal(tailOf(disk).batch, 2)
   })
 

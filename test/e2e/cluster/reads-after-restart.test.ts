@@ -47,14 +47,14 @@ suite('a restarted server', { timeout: 240_000 }, () => {
     }
   })
 
-  test('serves its snapshot with KnownLeader false without a leader, and does not wait on every read', async () => {
+  test('serves its former state with KnownLeader false without a leader, and does not wait on every read', async () => {
     const [alone, ...others] = cluster.members
     await cluster.until('it has a snapshot', () =>
       alone!.log.some(({ message }) => message.startsWith('snapshot complete')),
     )
     await Promise.all(cluster.members.map((member) => member.stop()))
     await alone!.start()
-    assert.equal((await staleRead(alone!)).known, false)
+    assert.deepEqual(await staleRead(alone!), { keys: KEYS, known: false })
     const began = Date.now()
     for (let attempt = 0; attempt < 20; attempt++) assert.equal((await staleRead(alone!)).known, false)
     assert.ok(Date.now() - began < 20 * 1000, 'only the first of them waited')
@@ -77,16 +77,17 @@ suite('a restarted server', { timeout: 240_000 }, () => {
   })
 })
 
-test('a restarted server without a snapshot or a leader refuses stale reads', { timeout: 120_000 }, async () => {
+test('a restarted server without a snapshot or a leader serves what it had applied', { timeout: 120_000 }, async () => {
   const cluster = await startCluster(2, {
     settings: { performance: { rpc_hold_timeout: '200ms' } },
   })
   try {
-    await cluster.leader()
+    const alone = await cluster.leader()
+    const listed = async () => (await alone.call('Catalog.ListNodes', { AllowStale: true })).Nodes?.length
+    await cluster.until('both nodes are in the catalog', async () => (await listed().catch(() => 0)) === 2)
     await Promise.all(cluster.members.map((member) => member.stop()))
-    const [alone] = cluster.members
-    await alone!.start()
-    await assert.rejects(alone!.call('Catalog.ListNodes', { AllowStale: true }), /No cluster leader/)
+    await alone.start()
+    assert.ok(await listed())
   } finally {
     await cluster.stop()
   }
@@ -130,9 +131,15 @@ test('a restarted server does not call a token unknown before it has caught up',
 
   await alone.start()
   assert.equal((await read(management)).KnownLeader, false)
-  await assert.rejects(read(later), NO_LEADER)
-  await assert.rejects(async () => alone.running!.backend.authorize(later), NO_LEADER)
+  assert.equal((await read(later)).KnownLeader, false)
+  await assert.rejects(read(madeUp), NO_LEADER)
+  await assert.rejects(async () => alone.running!.backend.authorize(madeUp), NO_LEADER)
   await other.start()
-  await cluster.until('it has caught up', () => works(later))
+  await cluster.until('it has caught up', () =>
+    read(later).then(
+      ({ KnownLeader }) => KnownLeader,
+      () => false,
+    ),
+  )
   await assert.rejects(read(madeUp), { code: 'acl-not-found' })
 })

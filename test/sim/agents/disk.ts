@@ -38,6 +38,11 @@ export class DataDirectory {
     this.#raft.full = true
   }
 
+  /** Leaves the log as a release does that records no applied entry in its tail marker. */
+  forgetAppliedEntry(): void {
+    this.#raft.logFiles.flipBit('TAIL', 40)
+  }
+
   /** The size of each file. */
   async fileSizes(): Promise<number[]> {
     const small = await Promise.all([...this.#written].map((name) => this.smallFiles.readFile(name)))

@@ -7,9 +7,9 @@ import { readRoute } from './freshness.ts'
 
 const SERVERS = [
   { isCaughtUp: () => true },
-  { isCaughtUp: () => false, hasState: () => false },
-  { isCaughtUp: () => false, hasState: () => true },
-  { isCaughtUp: () => false, hasState: () => true, hasWaitedInVain: () => true },
+  { isCaughtUp: () => false, hasServedState: () => undefined },
+  { isCaughtUp: () => false, hasServedState: () => false },
+  { isCaughtUp: () => false, hasServedState: () => true, hasWaitedInVain: () => true },
 ]
 
 const routes = (method: Method, args: QueryOptions) => SERVERS.map((server) => readRoute(method, args, server))

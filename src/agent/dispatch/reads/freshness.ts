@@ -34,20 +34,20 @@ export interface ReplicaStatus extends Pick<Replica, 'leaseHolds' | 'isCaughtUp'
   knowsLeader(): boolean
   /** Absent in worker threads, which serve nothing during a stall. */
   lacksOnlyData?(): boolean
-  /** Whether it has applied a snapshot or an entry. Needed only by a server that can forward reads. */
-  hasState?(): boolean
+  /** Needed only by a server that can forward reads. */
+  hasServedState?: Replica['hasServedState']
   /** A stale read has waited in vain for a leader, and neither one nor a majority of the voters has appeared since. */
   hasWaitedInVain?(): boolean
 }
 
 export function statusOf(replica: Replica): ReplicaStatus {
-  const { leaseHolds, isCaughtUp, freshUntil, lacksOnlyData, role } = replica
+  const { leaseHolds, isCaughtUp, freshUntil, lacksOnlyData, hasServedState, role } = replica
   return {
     leaseHolds,
     isCaughtUp,
     freshUntil,
     lacksOnlyData,
-    hasState: () => replica.status().appliedIndex > 0,
+    hasServedState,
     isLeader: () => role().leading,
     knowsLeader: () => role().leader !== null,
   }
@@ -55,20 +55,19 @@ export function statusOf(replica: Replica): ReplicaStatus {
 
 /**
  * Where a server sends a read. A stale one must not go back in time, so a restarted server first has to catch up with
- * its own log. If no leader comes, its state is better than none, although it may lack entries from before the restart.
+ * its own log. If no leader comes, it serves the state that it had before the restart, or nothing.
  * @returns `leader-or-local` if the read waits briefly for a leader, and is served locally if none is expected
  */
 export function readRoute(
   method: Method,
   args: QueryOptions,
-  replica: Pick<ReplicaStatus, 'isCaughtUp' | 'lacksOnlyData' | 'hasState' | 'hasWaitedInVain'>,
+  replica: Pick<ReplicaStatus, 'isCaughtUp' | 'lacksOnlyData' | 'hasServedState' | 'hasWaitedInVain'>,
 ): 'local' | 'leader-or-local' | 'leader' {
   if (args.AllowStale !== true) return 'leader'
   if (replica.isCaughtUp()) return 'local'
   if (!acceptsUnknownAge(method, args, replica)) return 'leader'
   if (replica.hasWaitedInVain?.()) return 'local'
-  // An empty state would report every service and token as missing.
-  return replica.hasState?.() ? 'leader-or-local' : 'leader'
+  return replica.hasServedState?.() === undefined ? 'leader' : 'leader-or-local'
 }
 
 /** Whether a restarted or stalled server may serve the read from its state while there is no leader. */
