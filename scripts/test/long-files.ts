@@ -195,6 +195,8 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/agentless.test.ts',
   'test/sim/anti-entropy.test.ts',
   'test/sim/cached-tokens.test.ts',
+  'test/sim/new-tokens.test.ts',
+  'test/sim/state-copies.test.ts',
   'test/sim/consumers.test.ts',
   'test/sim/exactly-once.test.ts',
   'test/sim/new-voters.test.ts',

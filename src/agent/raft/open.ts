@@ -44,6 +44,7 @@ import { makeReplica, type Replica } from './replica.ts'
 import { openSeed, type Seed } from './seed.ts'
 import { SetAside } from './set-aside.ts'
 import { type SnapshotSettings, startSnapshotter } from './snapshotter.ts'
+import { StateCopies } from './state-copies.ts'
 import { strangerCheck } from './strangers.ts'
 import { makeTransport, type Transport } from './transport.ts'
 
@@ -91,7 +92,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   replica: Replica
   identity: RaftIdentity
   seed: Seed
-  setAside: Pick<SetAside, 'beforeRebuild'>
+  copies: StateCopies
   marks: EntryMarks
   exactlyOnce: Proposer['exactlyOnce']
   pendingWrites: Proposer['pendingWrites']
@@ -225,7 +226,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const { propose, exactlyOnce, pendingWrites } = makeProposer({ host, config, store, replica, memory, writeMemory })
   return {
     id: self.id,
-    setAside,
+    copies: disposables.adopt(new StateCopies({ host, disk, config, raft, store, chunks }), stop),
     store,
     snapshots,
     retained,

@@ -11,6 +11,7 @@ import type { RaftStatus } from '../../core/raft/raft.ts'
 import { recordedIdentity } from '../../core/store/identity.ts'
 import type { Cancel, Disk, Host } from '../../host/host.ts'
 import {
+  nextSetAsideNumber,
   SET_ASIDE_FAILED,
   SET_ASIDE_FOLDER,
   SET_ASIDE_REMEDY,
@@ -23,8 +24,6 @@ import { archiveWholeState, type WholeStateDeps } from './whole-state.ts'
 
 /** The oldest files are never removed, since later ones hold what the first conflict has left. The newest stays too. */
 const OLDEST_KEPT = 3
-const REBUILT_FOLDER = 'before-rebuild'
-const REBUILT_KEPT = 3
 const RETRY_MS: Millis = 10_000
 /** While there are files, the gauge follows their removal by an operator. */
 const RECOUNT_MS: Millis = 60_000
@@ -78,21 +77,6 @@ export class SetAside {
     if (!this.#mustSave(alone || conflicts === true || this.#isSnapshotForeign(meta, dataId))) return
     await this.#save()
     if (this.#mustSave(true)) throw new Error('it conflicts with the local state, which has not been set aside')
-  }
-
-  /**
-   * Call before an operator's rebuild replaces the state, which may have been the right one. The file has a folder of
-   * its own, since it calls for no warning.
-   */
-  async beforeRebuild(): Promise<void> {
-    const { host, disk, config } = this.#deps
-    if (config.dev) return
-    const earlier = setAsideNumbers(await disk.listFiles(REBUILT_FOLDER))
-    const name = pathOf(nextNumber(host, earlier), REBUILT_FOLDER)
-    await archiveWholeState(this.#deps, (archive) => disk.writeArchive(name, archive))
-    this.#log.warn('saved the state before its rebuild', { file: `${config.dataDir}/${name}` })
-    const oldest = earlier.slice(0, 1 - REBUILT_KEPT)
-    await Promise.allSettled(oldest.map((number) => disk.removeFile(pathOf(number, REBUILT_FOLDER))))
   }
 
   async stop(): Promise<void> {
@@ -166,7 +150,7 @@ export class SetAside {
   async #write(): Promise<void> {
     const { host, disk, config } = this.#deps
     const earlier = await this.#list()
-    const name = pathOf(nextNumber(host, earlier))
+    const name = pathOf(nextSetAsideNumber(host.date(), earlier))
     const { term, lastIndex, lastTerm, leader } = this.#status()
     const skipped = await archiveWholeState(this.#deps, (archive) => disk.writeArchive(name, archive))
     this.#saved = { term, lastIndex, lastTerm }
@@ -198,8 +182,4 @@ export class SetAside {
   }
 }
 
-/** The order of the files must survive a clock that was set back. */
-const nextNumber = (host: Pick<Host, 'date'>, earlier: readonly number[]) =>
-  Math.max(Math.floor(host.date()), (earlier.at(-1) ?? 0) + 1)
-
-const pathOf = (number: number, folder = SET_ASIDE_FOLDER) => `${folder}/${setAsideName(number)}`
+const pathOf = (number: number) => `${SET_ASIDE_FOLDER}/${setAsideName(number)}`

@@ -1,6 +1,6 @@
 /**
- * Archives all that a server has: its state, and the entries of its log that it has not applied. Those may have been
- * acknowledged, and after a restart they are everything since the last snapshot.
+ * Archives a server's state, with or without the entries of its log that it has not applied. On a follower those may
+ * have been acknowledged, and after a restart they can be everything since the last snapshot.
  */
 import type { Slices } from '../../base/slices.ts'
 import type { Entry, SnapshotMeta } from '../../core/raft/messages.ts'
@@ -25,54 +25,69 @@ export interface WholeStateDeps extends State {
 }
 
 type Chunks = AsyncIterable<Uint8Array>
+/** @param stateBytes the size of the state before compression */
+type WriteArchive = (archive: Chunks, stateBytes: number) => Promise<void>
+
+/** Captures the state before it returns. It takes no copy of it in memory. */
+export function archiveAppliedState(deps: WholeStateDeps, write: WriteArchive): Promise<void> {
+  return archiveState(deps.host, deps, { ...endOfLog(deps), index: deps.store.applied }, write)
+}
 
 /**
  * Captures the state and the log before it returns.
  * @returns the number of entries that were left out, because they cannot be applied
  */
-export async function archiveWholeState(
-  deps: WholeStateDeps,
-  write: (archive: Chunks) => Promise<void>,
-): Promise<number> {
+export async function archiveWholeState(deps: WholeStateDeps, write: WriteArchive): Promise<number> {
   const { host, raft, store } = deps
-  const { lastIndex, lastTerm, committedConfigurationIndex, configuration } = raft.status(host.now())
-  const meta: SnapshotMeta = {
-    index: lastIndex,
-    term: lastTerm,
-    configuration,
-    configurationIndex: Math.max(1, committedConfigurationIndex),
-  }
+  const meta = endOfLog(deps)
   const { applied } = store
   const unapplied = raft.entriesAfter(applied)
-
-  async function withEncoded<T>(state: State, index: number, use: (encoded: () => Chunks) => Promise<T>): Promise<T> {
-    const pending = state.chunks.pending()
-    const { rows } = state.store.snapshot()
-    return use(() => yieldingBetween(encodeState(rows, index, pending), host)).finally(() => rows.release())
-  }
-
-  async function archive(encoded: () => Chunks): Promise<void> {
-    let size = 0
-    for await (const chunk of encoded()) size += chunk.length
-    await write(writeArchive({ meta, size, state: encoded(), now: host.date() }, host.gzip))
-  }
-
-  if (!unapplied.some(({ type }) => type === 'command')) return withEncoded(deps, lastIndex, archive).then(() => 0)
+  if (!unapplied.some(({ type }) => type === 'command')) return archiveState(host, deps, meta, write).then(() => 0)
   // Readers must not see entries that may be uncommitted, so they are applied to a copy.
   const copy = { store: makeStore(memoryRows()), chunks: new ChunkAssembler() }
   try {
     if (applied > 0) {
       const replacement = copy.store.replace()
-      const { pending } = await withEncoded(deps, applied, (encoded) => readState(encoded(), replacement.txn, applied))
+      const read = (encoded: () => Chunks) => readState(encoded(), replacement.txn, applied)
+      const { pending } = await withEncoded(host, deps, applied, read)
       replacement.commit(applied)
       copy.chunks.restore(pending)
     }
     const skipped = await host.scheduler.run(applyAll(copy, unapplied))
-    await withEncoded(copy, lastIndex, archive)
+    await archiveState(host, copy, meta, write)
     return skipped
   } finally {
     copy.store.close()
   }
+}
+
+function endOfLog({ host, raft }: WholeStateDeps): SnapshotMeta {
+  const { lastIndex, lastTerm, committedConfigurationIndex, configuration } = raft.status(host.now())
+  return {
+    index: lastIndex,
+    term: lastTerm,
+    configuration,
+    configurationIndex: Math.max(1, committedConfigurationIndex),
+  }
+}
+
+function archiveState(host: WholeStateDeps['host'], state: State, meta: SnapshotMeta, write: WriteArchive) {
+  return withEncoded(host, state, meta.index, async (encoded) => {
+    let size = 0
+    for await (const chunk of encoded()) size += chunk.length
+    await write(writeArchive({ meta, size, state: encoded(), now: host.date() }, host.gzip), size)
+  })
+}
+
+async function withEncoded<T>(
+  host: WholeStateDeps['host'],
+  state: State,
+  index: number,
+  use: (encoded: () => Chunks) => Promise<T>,
+): Promise<T> {
+  const pending = state.chunks.pending()
+  const { rows } = state.store.snapshot()
+  return use(() => yieldingBetween(encodeState(rows, index, pending), host)).finally(() => rows.release())
 }
 
 function* applyAll({ store, chunks }: State, entries: readonly Entry[]): Slices<number> {

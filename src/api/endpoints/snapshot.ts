@@ -1,5 +1,6 @@
 /** Saves and restores the state of a datacenter as an archive. Both directions are streamed. */
 import type { Index } from '../../base/text/units.ts'
+import { PREVIOUS_STATE_HEADER } from '../../model/cluster/snapshot.ts'
 import { ApiError, bodyText, type Caller, type RequestOptions } from '../transport/client.ts'
 
 export interface Snapshots {
@@ -8,8 +9,14 @@ export interface Snapshots {
    * @returns the archive as a stream, and the Raft index that it covers
    */
   save(options?: RequestOptions & { stale?: boolean }): Promise<{ index: Index; archive: AsyncIterable<Uint8Array> }>
-  /** Replaces the whole state. */
-  restore(archive: AsyncIterable<Uint8Array>, options?: RequestOptions): Promise<void>
+  /**
+   * Replaces the whole state.
+   * @param options.onPreviousState gets a sentence that says where the leader has saved the replaced state
+   */
+  restore(
+    archive: AsyncIterable<Uint8Array>,
+    options?: RequestOptions & { onPreviousState?(notice: string): void },
+  ): Promise<void>
 }
 
 export function makeSnapshots(caller: Caller): Snapshots {
@@ -22,6 +29,8 @@ export function makeSnapshots(caller: Caller): Snapshots {
     async restore(archive, options) {
       const response = await caller.send('PUT', '/v1/snapshot', options, {}, archive)
       if (response.status !== 200) throw new ApiError(response.status, bodyText(response))
+      const notice = response.header(PREVIOUS_STATE_HEADER)
+      if (notice) options?.onPreviousState?.(decodeURI(notice))
     },
   }
 }

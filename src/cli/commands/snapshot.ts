@@ -149,10 +149,13 @@ A snapshot from a newer version may contain data that this version does not unde
     if (dataDir !== undefined) return restoreIntoDirectory(io, { file, keyFile }, dataDir, flags.copy)
     const send = async (consul: Consul) => {
       if (!(await canRead(io, file))) return 1
+      const notices: string[] = []
+      const options = { onPreviousState: (notice: string) => void notices.push(notice) }
       await withArchive(io, { file, keyFile }, ['Sending', 'Restoring: waiting for the servers'], async (archive) =>
-        consul.snapshot.restore(await archiveToRestore(io, consul, flags, archive)),
+        consul.snapshot.restore(await archiveToRestore(io, consul, flags, archive), options),
       )
       io.out('Restored snapshot')
+      for (const notice of notices) io.err(notice)
       return 0
     }
     return withAgent(io, flags, 'Error restoring snapshot', send, undefined, { ignoresFiltering: true })

@@ -13,6 +13,10 @@ const NAME = /^consul-(\d{1,15})\.snap$/
 
 export const setAsideName = (number: number): string => `consul-${number}.snap`
 
+/** The order of the files must survive a clock that was set back. */
+export const nextSetAsideNumber = (date: number, earlier: readonly number[]): number =>
+  Math.max(Math.floor(date), (earlier.at(-1) ?? 0) + 1)
+
 /** @returns the numbers of the archives among these file names, the oldest first */
 export function setAsideNumbers(names: readonly string[]): number[] {
   return names

@@ -16,7 +16,12 @@ export interface SnapshotResponse {
   meta: QueryMeta
   /** The archive's bytes; empty after a restore. */
   archive: AsyncIterable<Uint8Array>
+  /** After a restore, a sentence that says where the replaced state is. Consul's servers and dev mode keep none. */
+  previousState?: string | undefined
 }
+
+/** The HTTP header with `previousState`, which is percent-encoded since a path may have any character. */
+export const PREVIOUS_STATE_HEADER = 'X-Consul-Previous-State'
 
 /** A snapshot record of an unknown type. It is preserved unchanged for versions that understand it. */
 export interface UnknownRecord {

@@ -2,7 +2,7 @@
 
 import type { SnapshotRequest } from '../../model/cluster/snapshot.ts'
 import type { QueryMeta } from '../../model/query.ts'
-import { bool, int, struct, text } from '../schema.ts'
+import { bool, int, sparse, struct, text } from '../schema.ts'
 import { type Consistency, QUERY_META, TO_DATACENTER } from './query.ts'
 
 /** `Op` on the wire: 0 is save, 1 is restore. */
@@ -12,6 +12,10 @@ export const SNAPSHOT_OPS: Record<SnapshotRequest['Op'], number> = { save: 0, re
 
 export const snapshotRequest = struct<WireSnapshotRequest>({ ...TO_DATACENTER, Token: text, AllowStale: bool, Op: int })
 
-export type WireSnapshotResponse = QueryMeta & Consistency & { Error: string }
+export type WireSnapshotResponse = QueryMeta & Consistency & { Error: string; PreviousState?: string }
 
-export const snapshotResponse = struct<WireSnapshotResponse>({ ...QUERY_META, Error: text })
+export const snapshotResponse = struct<WireSnapshotResponse>({
+  ...QUERY_META,
+  Error: text,
+  PreviousState: sparse(text),
+})

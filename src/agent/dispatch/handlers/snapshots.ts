@@ -7,14 +7,16 @@
 import { ignoreError } from '../../../base/ignore-error.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
+import type { Millis } from '../../../base/text/units.ts'
 import { serverCrashingOnUnknown } from '../../../core/gossip/older-server.ts'
 import { requirePermission } from '../../../core/methods/errors.ts'
 import type { SnapshotMeta } from '../../../core/raft/messages.ts'
 import type { StateReplacement } from '../../../core/store/store.ts'
 import type { Host, ReceivedState } from '../../../host/host.ts'
+import { pollUntil } from '../../../host/sleep.ts'
 import type { SnapshotRequest } from '../../../model/cluster/snapshot.ts'
 import { noArchive, type SnapshotCaller, type SnapshotResponse } from '../../../model/cluster/snapshot.ts'
-import { ConsulError } from '../../../model/errors.ts'
+import { ConsulError, ERRORS } from '../../../model/errors.ts'
 import { readArchive, writeArchive } from '../../../wire/archive/archive.ts'
 import { encodeState, type SnapshotError, StateReader, type StateSummary } from '../../../wire/archive/snapshot.ts'
 import { encodeMeta, snapshotId } from '../../../wire/archive/snapshot-meta.ts'
@@ -33,6 +35,10 @@ import { stateAge, statusOf } from '../reads/freshness.ts'
 import { releasing } from '../reads/releasing.ts'
 import type { Forwarding } from '../servers/forwarding.ts'
 import { confirmLeadership } from '../writes/confirm-leadership.ts'
+
+const REPLAY_WAIT_MS: Millis = 30_000
+const REPLAY_POLL_MS: Millis = 50
+const NOT_REPLAYED = `${ERRORS['no-leader'].text}: this server has not applied its log since it started, so its state is incomplete. Start the other servers, or recover with raft/peers.json`
 
 type SnapshotsHost = Pick<Host, 'now' | 'gzip' | 'date' | 'soon' | 'wake' | 'log'>
 
@@ -68,12 +74,13 @@ export class Snapshots {
     const { Datacenter, AllowStale, Op } = request
     if (Datacenter !== this.#datacenter) return this.#forwardToDatacenter(request, archive)
     const { leading, leader } = raft.replica.role()
-    const isBehind = leader !== null && raft.replica.stalled() !== undefined
+    const isBehind = leader !== null && (raft.replica.stalled() !== undefined || this.#isIncomplete())
     if ((!AllowStale || isBehind) && !leading) {
       if (leader === null) throw new ConsulError('no-leader')
       return requestSnapshot(forwarding.dialer, leader.address, request, archive)
     }
     if (!AllowStale && !raft.replica.leaseHolds()) await confirmLeadership(raft.replica)
+    if (AllowStale) await this.#awaitReplay()
     // A snapshot contains all token secrets, so saving one requires `acl:write` just like restoring.
     requirePermission(await acls.authorize(request.Token), 'acl', 'write', '')
     if (Op === 'save') return this.#save(AllowStale)
@@ -94,6 +101,21 @@ export class Snapshots {
       await resumeFrom(this.#host, raft.replica, meta, snapshot)
       this.#log.warn('replaced the state with that of another server', { from: address, index: meta.index })
     })
+  }
+
+  /** Whether this server has restarted, and its state still lacks entries that it may have served before. */
+  #isIncomplete(): boolean {
+    const { replica } = this.#server.raft
+    if (replica.hasServedState() || replica.stalled() !== undefined) return false
+    const { appliedIndex, lastIndex } = replica.status()
+    return appliedIndex < lastIndex
+  }
+
+  /** Operators save a state without a leader in order to rebuild the cluster from it, so it must not be an old one. */
+  async #awaitReplay(): Promise<void> {
+    const timeoutMs = this.#server.raft.replica.hasServedState() === false ? REPLAY_WAIT_MS : 0
+    if (await pollUntil(this.#host, () => !this.#isIncomplete(), { intervalMs: REPLAY_POLL_MS, timeoutMs })) return
+    throw new ConsulError('no-leader', NOT_REPLAYED)
   }
 
   async #exclusively(run: () => Promise<void>): Promise<void> {
@@ -134,7 +156,8 @@ export class Snapshots {
   }
 
   async #restore(archive: AsyncIterable<Uint8Array>, token: string): Promise<SnapshotResponse> {
-    const { replica } = this.#server.raft
+    const { replica, copies } = this.#server.raft
+    let previousState: string | undefined
     await this.#exclusively(async () => {
       const { index, snapshot, unknown } = await this.#receive(archive, Number.POSITIVE_INFINITY)
       try {
@@ -151,6 +174,7 @@ export class Snapshots {
           what: unknown.map(describeUnknown).join(', '),
         })
       }
+      previousState = await copies.beforeRestore()
       try {
         await replica.restore(index, snapshot)
       } catch (error) {
@@ -160,7 +184,7 @@ export class Snapshots {
     })
     await replica.barrier()
     await this.#afterRestore()
-    return { meta: { Index: 0, LastContact: 0, KnownLeader: false }, archive: noArchive() }
+    return { meta: { Index: 0, LastContact: 0, KnownLeader: false }, archive: noArchive(), previousState }
   }
 
   /**

@@ -157,8 +157,14 @@ export function serveSnapshot(
   const serve = async () => {
     const [{ Op, ...rest }, first] = await readValue(snapshotRequest, chunks)
     const archive = after(first, chunks)
-    const { meta, archive: saved, failure } = await execute({ ...rest }, Op, archive)
-    await write(encodeWith((w) => snapshotResponse.write(w, { ...meta, ConsistencyLevel: '', Error: failure })))
+    const { meta, archive: saved, failure, previousState } = await execute({ ...rest }, Op, archive)
+    const response = {
+      ...meta,
+      ConsistencyLevel: '',
+      Error: failure,
+      ...(previousState && { PreviousState: previousState }),
+    }
+    await write(encodeWith((w) => snapshotResponse.write(w, response)))
     if (saved !== undefined) for await (const chunk of saved) await write(chunk)
     conn.end()
   }
@@ -169,8 +175,8 @@ export function serveSnapshot(
       const Op = op === SNAPSHOT_OPS.save ? 'save' : op === SNAPSHOT_OPS.restore ? 'restore' : undefined
       if (Op === undefined) throw new ConsulError('refused', `unrecognized snapshot op '${op}'`)
       if (!isClosed) transfers.add(conn)
-      const { meta, archive: saved } = await perform({ ...request, Op }, archive)
-      return { meta, archive: Op === 'save' ? saved : undefined, failure: '' }
+      const { meta, archive: saved, previousState } = await perform({ ...request, Op }, archive)
+      return { meta, archive: Op === 'save' ? saved : undefined, failure: '', previousState }
     } catch (error) {
       transfers.delete(conn)
       const until = host.now() + DRAIN_MS
@@ -224,14 +230,14 @@ export async function requestSnapshot(
     // The archive has no length prefix: the half-close marks its end.
     conn.end()
     const [response, first] = await readValue(snapshotResponse, chunks)
-    const { Error: failure, ConsistencyLevel: _, ...meta } = response
+    const { Error: failure, ConsistencyLevel: _, PreviousState: previousState, ...meta } = response
     if (failure !== '') throw errorFromText(failure)
     // Close the connection if the caller does not start reading the archive, as when its own client has disconnected.
     // It would otherwise leak, since a paused connection does not see the server's FIN.
     if (!closed) cancelUnread = host.wake(host.now() + IDLE_MS, () => conn.destroy())
     // A server that gives up closes the connection just as at the archive's end.
     const saved = Op === 'save' ? verifyingGzip(after(first, chunks), host.gzip) : after(first, chunks)
-    return { meta, archive: closing(conn, saved, () => cancelUnread?.()) }
+    return { meta, archive: closing(conn, saved, () => cancelUnread?.()), previousState }
   } catch (error) {
     conn.destroy()
     if (error instanceof ConsulError) throw error

@@ -76,6 +76,7 @@ function setup({ memory = { isFull: false } } = {}) {
     }),
   }
   const duty = aclReplicationDuty({
+    copies: { beforeReplication: async () => {} },
     config: {
       acl: { enabled: true, tokenReplication: true } as never,
       datacenter: 'second',

@@ -21,6 +21,7 @@ import type { RuntimeConfig } from '../../config/runtime.ts'
 import { type Watch, watchQuery } from '../../dispatch/live/watch.ts'
 import { resultOrMemoryFull } from '../../raft/growth.ts'
 import type { Replica } from '../../raft/replica.ts'
+import type { StateCopies } from '../../raft/state-copies.ts'
 import { aclKinds, type Kind, type Listed, type Replicated } from './acl-kinds.ts'
 import type { Duty } from './leadership.ts'
 
@@ -47,6 +48,7 @@ export interface AclReplicationDeps {
   caller: Pick<Caller, 'call'>
   replica: Pick<Replica, 'propose'>
   tokens: AgentTokens
+  copies: Pick<StateCopies, 'beforeReplication'>
   log: Log
 }
 
@@ -102,6 +104,8 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     const updates = new WaitingRows(UPDATE_OVERDUE_MS)
     const deletions = new WaitingRows(DELETION_OVERDUE_MS)
     const isWaiting = () => updates.size + early.size + deletions.size > 0
+    /** Whether the local rows stem from the primary's last list. After a gap, another cluster may be the primary. */
+    let isContinuous = false
     function report(text: string): void {
       kind.progress.status = 0
       log.warn('ACL replication error (will retry if still leader)', { type: kind.plural, error: text })
@@ -112,11 +116,14 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
         // Unlike a pause or a backoff, a shorter blocking query delays no other change.
         const retryMs = minOf([updates, early, deletions].map((rows) => rows.retryMs(host.now())))
         const wait = isWaiting() && { MaxQueryTime: retryMs * NANOS_PER_MS }
-        return kind
-          .list({ ...options, ...wait }, signal)
-          .catch(wrapError(`failed to retrieve remote ACL ${kind.plural}`))
+        return kind.list({ ...options, ...wait }, signal).catch((error: unknown) => {
+          isContinuous = false
+          return wrapError(`failed to retrieve remote ACL ${kind.plural}`)(error)
+        })
       },
-      async onReply({ Index, rows }, _, signal) {
+      async onReply({ Index, rows }, isRestored, signal) {
+        if (!isContinuous || isRestored) await saveReplaced(deps, kind, rows)
+        isContinuous = true
         const mayDelete = () => hasReplicated(dependents, Index, Index < status[kind.index], signal)
         const firstMissing = async (before: Index) =>
           minOf(
@@ -165,6 +172,15 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       restart()
     },
   }
+}
+
+/** Has the state saved if replicating this list would delete or overwrite local rows. */
+async function saveReplaced({ store, copies }: AclReplicationDeps, kind: Kind, remote: readonly Listed[]) {
+  const local = localRows(store, kind)
+  const replaced = local.size - remote.filter((row) => isCopy(local.get(row.id), row)).length
+  // Tokens end all the time, so a few may have done so during any election.
+  const isRoutine = kind.index === 'ReplicatedTokenIndex' && 2 * replaced < local.size
+  if (replaced > 0 && !isRoutine) await copies.beforeReplication(`${replaced} of ${local.size} ACL ${kind.plural}`)
 }
 
 /** What one kind holds back between its rounds. */

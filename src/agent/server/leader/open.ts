@@ -62,7 +62,7 @@ export interface LeaderDeps {
 
 interface LeadingServer {
   enrollment?: { foundCluster(): Promise<string> } | undefined
-  raft: Pick<RaftState, 'id' | 'store' | 'replica' | 'identity'>
+  raft: Pick<RaftState, 'id' | 'copies' | 'store' | 'replica' | 'identity'>
   pools: Pools
   forwarding: { pool: Pool }
   dispatch: Dispatch
@@ -216,10 +216,11 @@ function openReplication(agent: LeaderDeps, components: LeadingServer, caller: P
   const log = host.log.named('server').named('replication')
   const token = () => tokens.get('replication')
   const olderServer = () => findOlderServer(pools.lanServers())
-  const replication = replicationDuty({ config, host, store, caller, propose, token, olderServer, log })
+  const { copies } = raft
+  const replication = replicationDuty({ config, host, store, caller, propose, token, olderServer, copies, log })
   const federation = federationDuty({ config, host, store, caller, propose, token, internalToken, log })
   const aclLog = host.log.named('server').named('acl')
-  const aclReplication = aclReplicationDuty({ config, host, store, caller, replica, tokens, log: aclLog })
+  const aclReplication = aclReplicationDuty({ config, host, store, caller, replica, tokens, copies, log: aclLog })
   for (const duty of [replication, federation, aclReplication]) disposables.adopt(duty, stop)
   tokens.onChange((kind) => {
     if (kind !== 'replication') return

@@ -41,6 +41,7 @@ function setup() {
     propose,
     token: () => state.token,
     olderServer: () => undefined,
+    copies: { beforeReplication: async () => {} },
     log: makeLog(
       'agent',
       (record) => records.push(record),

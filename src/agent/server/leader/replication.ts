@@ -13,7 +13,7 @@ import { POLICIES } from '../../../core/live/policies.ts'
 import { CONSISTENT } from '../../../core/live/query.ts'
 import { tokenBySecret } from '../../../core/store/acl/acl-reads.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
-import { configEntries } from '../../../core/store/mesh/config-entry.ts'
+import { configEntries, storedEntry } from '../../../core/store/mesh/config-entry.ts'
 import { intentions } from '../../../core/store/mesh/intention.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
@@ -24,6 +24,7 @@ import type { QueryOptions } from '../../../model/query.ts'
 import type { Caller, CancelSignal, Reply } from '../../../model/rpc.ts'
 import { type Watch, watchQuery } from '../../dispatch/live/watch.ts'
 import { resultOrMemoryFull } from '../../raft/growth.ts'
+import type { StateCopies } from '../../raft/state-copies.ts'
 import type { Duty } from './leadership.ts'
 
 export interface ReplicationDeps {
@@ -39,6 +40,7 @@ export interface ReplicationDeps {
    * core/methods/table.ts.
    */
   olderServer(): string | undefined
+  copies: Pick<StateCopies, 'beforeReplication'>
   log: Log
 }
 
@@ -46,6 +48,7 @@ export interface ReplicationDeps {
 const LOCAL_KINDS: readonly string[] = ['exported-services', 'bound-api-gateway']
 const KINDS: readonly string[] = CONFIG_KINDS.filter((kind) => !LOCAL_KINDS.includes(kind))
 
+type Data = 'config entries' | 'intentions'
 type Unblock = (refused: readonly Command[]) => Command[] | undefined
 
 export interface ReplicationDuty extends Duty {
@@ -65,7 +68,7 @@ export interface ConfigReplicationDuty extends ReplicationDuty {
 
 /** Does nothing in the primary datacenter. */
 export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
-  const { config, host, store, caller, propose, token, olderServer, log } = deps
+  const { config, host, store, caller, propose, token, olderServer, copies, log } = deps
   const { datacenter, primaryDatacenter: Datacenter } = config
   let watches: Watch[] = []
   const entries = { status: 0, index: 0 }
@@ -73,6 +76,8 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   let since = 0
   /** The primary's entries as of `since`. */
   let replicated = new Set<string>()
+  /** What is known to stem from the primary's last list. After a gap, another cluster may be the primary. */
+  const continuous = new Set<Data>()
   let allInEntries = false
   let onAllInEntries = () => {}
   /**
@@ -124,11 +129,14 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   /**
    * @param partial whether ACLs filtered the primary's results, in which case nothing is deleted
    */
-  function write(what: string, partial: boolean, find: (txn: ReadTxn) => Command[]): Promise<void> {
+  function write(what: Data, partial: boolean, find: (txn: ReadTxn) => Command[]): Promise<void> {
     const written = lastWrite.then(async () => {
       const all = store.read(find)
       const commands = partial ? all.filter((command) => !deletes(command)) : all
       if (partial) log.warn(`the replication token cannot read all ${what}; skipping deletions`)
+      const replaced = continuous.has(what) ? 0 : store.read((txn) => replacedRows(txn, commands))
+      continuous.add(what)
+      if (replaced > 0) await copies.beforeReplication(`${replaced} ${what}`)
       await proposeAll(commands, partial ? undefined : withRewrites)
       if (commands.length > 0) log.debug(`replicated ${what}`, { changes: commands.length })
     })
@@ -143,8 +151,10 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
     const { Index, Entries: primary, ResultsFilteredByACLs } = reply
     // Detect a snapshot restore in the primary: its index went back, or an entry at or below `since` differs from the
     // replicated one. All entries are then compared again.
-    if (Index < since || primary.some((entry) => entry.ModifyIndex <= since && !replicated.has(versionOf(entry))))
+    if (Index < since || primary.some((entry) => entry.ModifyIndex <= since && !replicated.has(versionOf(entry)))) {
       since = 0
+      continuous.clear()
+    }
     const kinds = olderServer() === undefined ? KINDS : FIRST_KINDS
     const ofKinds = (entries: readonly ConfigEntry[]) => entries.filter(({ Kind }) => kinds.includes(Kind))
     return write('config entries', ResultsFilteredByACLs === true, (txn) =>
@@ -153,11 +163,16 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   }
 
   const readEntries = (blocking: QueryOptions, signal?: CancelSignal) =>
-    caller.call(
-      'ConfigEntry.ListAll',
-      { ...blocking, Datacenter, Token: globalToken(), Kinds: [...KINDS] },
-      signal && { signal },
-    )
+    caller
+      .call(
+        'ConfigEntry.ListAll',
+        { ...blocking, Datacenter, Token: globalToken(), Kinds: [...KINDS] },
+        signal && { signal },
+      )
+      .catch((error: unknown) => {
+        continuous.clear()
+        throw error
+      })
 
   const failed = (what: string) => (error: unknown) =>
     log.warn(`replication of ${what} failed (will retry if still leader)`, { error: messageOf(error) })
@@ -202,6 +217,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
       for (const watch of watches) watch.stop()
       watches = []
       since = 0
+      continuous.clear()
       allInEntries = false
     },
     allInEntries: () => allInEntries,
@@ -221,6 +237,14 @@ function versionOf(entry: ConfigEntry): string {
   // After a rollback of the primary, an entry may have other content at the same index.
   const text = JSON.stringify(entry, (_, value: unknown) => (typeof value === 'bigint' ? `${value}` : value))
   return createHash('sha256').update(text).digest('base64')
+}
+
+/** How many stored rows the commands delete or overwrite. */
+function replacedRows(txn: ReadTxn, commands: readonly Command[]): number {
+  return commands.filter(({ type, body }) => {
+    if (type === 'Intention') return body.Op !== 'create'
+    return type === 'ConfigEntry' && storedEntry(txn, body.Entry!) !== undefined
+  }).length
 }
 
 function deletes({ body }: Command): boolean {

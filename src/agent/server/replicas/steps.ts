@@ -39,7 +39,7 @@ const DONE: ReplicaDigests = { Format: DIGEST_FORMAT, Tables: {} }
 export interface StepsDeps {
   datacenter: string
   host: Host
-  raft: Pick<RaftState, 'id' | 'store' | 'replica' | 'setAside'>
+  raft: Pick<RaftState, 'id' | 'store' | 'replica' | 'copies'>
   snapshots: Pick<Snapshots, 'copyFrom'>
   pool: Pick<Pool, 'call'>
 }
@@ -145,7 +145,7 @@ export class ReplicaSteps {
     const { leading, leader } = raft.replica.role()
     if (leading || leader === null) throw refused('the leader has changed')
     this.#requireApplying()
-    await raft.setAside.beforeRebuild().catch((error: unknown) => {
+    await raft.copies.beforeRebuild().catch((error: unknown) => {
       throw refused(`it cannot save its present state first: ${messageOf(error)}`)
     })
     // Saving a large state takes a while.

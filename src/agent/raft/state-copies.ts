@@ -1,0 +1,125 @@
+/**
+ * Saves a server's state as a snapshot archive before an operator's act replaces all or much of it: a restore, a
+ * rebuild, or the replication from a new primary datacenter. Unlike the files of set-aside.ts, these call for no alert.
+ */
+import type { Log } from '../../base/logging/log.ts'
+import { messageOf } from '../../base/message-of.ts'
+import type { Instant, Millis, WallMs } from '../../base/text/units.ts'
+import type { Disk, Host } from '../../host/host.ts'
+import { settledWithin } from '../../host/sleep.ts'
+import { nextSetAsideNumber, setAsideName, setAsideNumbers } from '../../model/cluster/set-aside.ts'
+import { archiveAppliedState, archiveWholeState, type WholeStateDeps } from './whole-state.ts'
+
+type Occasion = 'rebuild' | 'restore' | 'replication'
+
+/** For each occasion. */
+const KEPT = 3
+/** Attempts to repair a mistake follow it within this time, and must not push out the copy from before it. */
+const SERIES_MS: Millis = 86_400_000
+/** A copy is of an immutable view, so after this time it is finished while the state is being replaced. */
+const WAIT_MS_MAX: Millis = 30_000
+/** The kinds of replicated data start at about the same time, and share a copy. */
+const SHARED_MS: Millis = 60_000
+/** A copy must leave space for the server's own snapshots, and for its log to grow. */
+const spaceNeeded = (stateBytes: number) => 3 * stateBytes + (16 << 20)
+
+export interface StateCopiesDeps extends WholeStateDeps {
+  host: WholeStateDeps['host'] & Pick<Host, 'wake' | 'log'>
+  disk: Pick<Disk, 'writeArchive' | 'listFiles' | 'removeFile' | 'usage'>
+  config: { dataDir: string; dev: boolean; nodeName: string }
+}
+
+export class StateCopies {
+  readonly #deps: StateCopiesDeps
+  readonly #log: Log
+  readonly #writing = new Set<Promise<unknown>>()
+  #replication: { copy: Promise<unknown>; sharedUntil: Instant } | undefined
+
+  constructor(deps: StateCopiesDeps) {
+    this.#deps = deps
+    this.#log = deps.host.log.named('server').named('raft')
+  }
+
+  /** @throws if it fails: the state may have been the right one, and the server works without a rebuild */
+  async beforeRebuild(): Promise<void> {
+    if (this.#deps.config.dev) return
+    const name = await this.#nextName('rebuild')
+    await archiveWholeState(this.#deps, (archive) => this.#deps.disk.writeArchive(name, archive))
+    await this.#saved('rebuild', name)
+  }
+
+  /**
+   * Never rejects, since a restore may be the only way to recover.
+   * @returns a sentence for the operator; undefined in dev mode, which has no disk
+   */
+  beforeRestore(): Promise<string | undefined> {
+    return this.#saveIfPossible('restore')
+  }
+
+  /**
+   * Never rejects, since revocations must still be replicated.
+   * @param what the data that is about to be deleted or overwritten
+   */
+  async beforeReplication(what: string): Promise<void> {
+    const now = this.#deps.host.now()
+    this.#log.warn('replacing local data with that of the primary datacenter', { what })
+    if (this.#replication === undefined || now >= this.#replication.sharedUntil)
+      this.#replication = { copy: this.#saveIfPossible('replication'), sharedUntil: now + SHARED_MS }
+    await this.#replication.copy
+  }
+
+  async stop(): Promise<void> {
+    await settledWithin(this.#deps.host, WAIT_MS_MAX, Promise.all(this.#writing))
+  }
+
+  async #saveIfPossible(occasion: Occasion): Promise<string | undefined> {
+    const { host, disk, config } = this.#deps
+    if (config.dev) return undefined
+    let outcome = `is still being saved in ${config.dataDir}/${folderOf(occasion)}`
+    // The state is captured here, before any wait for the disk.
+    const writing = archiveAppliedState(this.#deps, async (archive, stateBytes) => {
+      const free = (await disk.usage?.())?.AvailableBytes ?? Number.POSITIVE_INFINITY
+      if (free < spaceNeeded(stateBytes)) throw new Error('the disk is nearly full')
+      const name = await this.#nextName(occasion)
+      await disk.writeArchive(name, archive)
+      outcome = `is saved as ${config.dataDir}/${name}`
+      await this.#saved(occasion, name)
+    })
+      .catch((error: unknown) => {
+        outcome = `could not be saved (${messageOf(error)})`
+        this.#log.error(`failed to save the state before the ${occasion}, which goes on`, { error: messageOf(error) })
+      })
+      .finally(() => this.#writing.delete(writing))
+    this.#writing.add(writing)
+    await settledWithin(host, WAIT_MS_MAX, writing)
+    return `The previous state ${outcome} on server ${config.nodeName}`
+  }
+
+  async #nextName(occasion: Occasion): Promise<string> {
+    return pathOf(occasion, nextSetAsideNumber(this.#deps.host.date(), await this.#list(occasion)))
+  }
+
+  async #saved(occasion: Occasion, name: string): Promise<void> {
+    const { host, disk, config } = this.#deps
+    this.#log.warn(`saved the state before the ${occasion}`, { file: `${config.dataDir}/${name}` })
+    const surplus = surplusCopies(await this.#list(occasion), host.date())
+    // The next copy tries again.
+    await Promise.allSettled(surplus.map((number) => disk.removeFile(pathOf(occasion, number))))
+  }
+
+  async #list(occasion: Occasion): Promise<number[]> {
+    return setAsideNumbers(await this.#deps.disk.listFiles(folderOf(occasion)))
+  }
+}
+
+/**
+ * The copies to remove. The first one of the last day stays, and the newest ones.
+ * @param times when each was made, the oldest first
+ */
+export function surplusCopies(times: readonly WallMs[], now: WallMs): WallMs[] {
+  const first = times.find((time) => now - time < SERIES_MS) ?? times.at(-1)
+  return times.filter((time) => time !== first).slice(0, 1 - KEPT)
+}
+
+const folderOf = (occasion: Occasion) => `before-${occasion}`
+const pathOf = (occasion: Occasion, number: number) => `${folderOf(occasion)}/${setAsideName(number)}`
