@@ -7,6 +7,9 @@ import { type Faults, World } from './anti-entropy/world.ts'
 
 const FIRST_SEED = Number(process.env.FUZZ_SEED ?? 1)
 const RUNS = Number(process.env.FUZZ_RUNS ?? 40)
+/** These have failed. */
+const REGRESSIONS = [198, 1501, 2040, 4033, 5110, 5575]
+const SEEDS = [...Array.from({ length: RUNS }, (_, n) => FIRST_SEED + n), ...REGRESSIONS]
 
 const SCENARIOS: Record<string, Faults> = {
   'healthy servers': {},
@@ -18,7 +21,7 @@ const SCENARIOS: Record<string, Faults> = {
 
 for (const [name, faults] of Object.entries(SCENARIOS)) {
   test(`answers are true, and no instance is listed as healthier than it was, with ${name}`, () => {
-    for (let seed = FIRST_SEED; seed < FIRST_SEED + RUNS; seed++) {
+    for (const seed of SEEDS) {
       const world = new World(seed, faults)
       try {
         world.run()

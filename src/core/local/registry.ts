@@ -257,6 +257,9 @@ export class Registry {
         const id = service.ID
         this.#checks.aliases.changed(id)
         const { token, definition, defaults, tagging } = entry
+        // The catalog may have accepted the tags of the failed request, which a sync must not adopt.
+        if (service.EnableTagOverride && !sameData(this.#state.service(id)?.Tags ?? [], service.Tags ?? []))
+          this.#state.retagged.add(id)
         this.storeService(now, service, { ...tagging, token, definition, defaults })
         const { Locality, ...rest } = service
         const own = Locality === this.#context.settings.locality ? rest : service

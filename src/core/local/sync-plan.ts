@@ -8,6 +8,7 @@ import { PASSING, severity, worst } from './listed.ts'
 import type { CheckEntry, Ids, LocalState, ServiceEntry } from './state.ts'
 import type { SyncDeps } from './sync-calls.ts'
 import { registrationToken } from './tokens.ts'
+import { Verdicts } from './verdicts.ts'
 
 export interface Planned<Row> {
   row: Row
@@ -36,13 +37,21 @@ export interface Plan {
   removedChecks: Map<string, CheckEntry>
 }
 
-/** Moves the IDs of the planned entries from the state's dirty and rejected ones to `taken`. */
-export function takePlan(deps: SyncDeps, taken: Ids): Plan {
+/** The checks that the servers have rejected, and that have not changed since. */
+export function stuckChecks({ rejected, dirty }: LocalState): Set<string> {
+  return new Set([...rejected.checks].filter((id) => !dirty.checks.has(id)))
+}
+
+/**
+ * Moves the IDs of the planned entries from the state's dirty and rejected ones to `taken`.
+ * @param stuck the `stuckChecks`, from before a full run has made them dirty again
+ */
+export function takePlan(deps: SyncDeps, taken: Ids, stuck: ReadonlySet<string>): Plan {
   const { state, settings, answers } = deps
   const { dirty, rejected } = state
   const plan: Plan = {
     removedServices: new Map(),
-    uncovered: uncoveredServices(state),
+    uncovered: uncoveredServices(state, stuck),
     failingNodeChecks: [],
     instances: [],
     otherNodeChecks: [],
@@ -110,7 +119,7 @@ function withDueOutput({ state, checks }: SyncDeps, check: HealthCheck): HealthC
   return row?.Status === check.Status ? { ...check, Output: row.Output } : check
 }
 
-function uncoveredServices(state: LocalState): Set<string> {
+function uncoveredServices(state: LocalState, stuck: ReadonlySet<string>): Set<string> {
   const { listed } = state
   const changed = [...state.dirty.checks].flatMap((id) => state.check(id)?.check ?? [])
   const losers = new Set<string>()
@@ -123,9 +132,12 @@ function uncoveredServices(state: LocalState): Set<string> {
     else losers.add(row.ServiceID)
   }
   for (const { ServiceID } of changed) if (takers.size > (takers.has(ServiceID) ? 1 : 0)) losers.add(ServiceID)
+  const verdicts = new Verdicts(state)
+  /** An instance could not be registered again with a stuck check, so it stays for as long as it may be serving. */
+  const counts = ({ CheckID }: HealthCheck) => !stuck.has(CheckID) || verdicts.ofCheck(CheckID) === 'critical'
   const isUncovered = (id: string) => {
     const own = state.healthOf(id)
-    return [own, [...own, ...state.healthOf('')]].some((checks) => listed.floor(checks) < worst(checks))
+    return [own, [...own, ...state.healthOf('')]].some((checks) => listed.floor(checks) < worst(checks.filter(counts)))
   }
   return new Set([...losers].filter((id) => state.service(id) && listed.serviceName(id) && isUncovered(id)))
 }

@@ -17,7 +17,7 @@ import { sameNodeInfo } from './same.ts'
 import { TABLES } from './state.ts'
 import { agentToken, type Call, type CallResult, type SyncDeps, type Task } from './sync-calls.ts'
 import { InstanceSync } from './sync-instance.ts'
-import { type Plan, takePlan } from './sync-plan.ts'
+import { type Plan, stuckChecks, takePlan } from './sync-plan.ts'
 import { SyncWrites } from './sync-writes.ts'
 import { registrationToken } from './tokens.ts'
 
@@ -50,6 +50,8 @@ export class SyncRun {
   #callsMax: number
   /** Whether ACLs apply to its reads, which have no token. */
   #isAnonymous = false
+  /** Of a full run: the rejected checks that it writes again. */
+  #stuck: ReadonlySet<string> | undefined
   #catalogNode: IndexedNodeServiceList | undefined
   #catalogChecks: Reply<'Health.NodeChecks'> | undefined
   /** The catalog's rows of restored checks and of serfHealth, as read with any token. */
@@ -115,7 +117,7 @@ export class SyncRun {
     if (this.options.full) this.#logInSync()
     answers.runPlanned()
     state.touched = false
-    const plan = takePlan(this.#deps, writes.unwritten)
+    const plan = takePlan(this.#deps, writes.unwritten, this.#stuck ?? stuckChecks(state))
     if (state.nodeDirty) yield [writes.node()]
     yield [
       ...Array.from(plan.removedServices, ([id, entry]) => writes.removeService(id, entry)),
@@ -213,6 +215,7 @@ export class SyncRun {
     if (state.shortRestart) checks.resume(now, previous, this.#restored.get(SERF_HEALTH))
     for (const id of this.#restored.keys()) state.restoredChecks.delete(id)
     state.needsFullSync = false
+    this.#stuck = stuckChecks(state)
     for (const table of TABLES) {
       for (const id of state.rejected[table]) state.dirty[table].add(id)
       state.rejected[table].clear()
