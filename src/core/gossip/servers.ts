@@ -14,6 +14,7 @@ import { joinHostPort } from '../../base/net/host-port.ts'
 import { type Random, shuffle } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Coordinate, DatacenterMap } from '../../model/catalog/coordinate.ts'
+import { DATA_TAG } from '../../model/cluster/identity.ts'
 import { EXACT_WATCHES_LEVEL, FEATURE_TAG, QUEUE_NOTICES_LEVEL } from '../../model/features.ts'
 import { distanceSeconds } from './coordinate.ts'
 import { LOG_TAG } from './log-format.ts'
@@ -32,6 +33,10 @@ export interface ServerInfo {
   address: string
   /** Whether gossip considers it failed. Such a server is a last resort. */
   failed: boolean
+  /** Since when it has been failed, if it has a data ID. */
+  failedAt?: Instant
+  /** The data ID of its state, if it announces one. */
+  dataId?: string
   /** It is between two programs, so a call would wait for the next one. */
   restarting?: boolean
   /** Whether it runs Proconsul rather than Consul. */
@@ -88,6 +93,7 @@ export function makeServers({ random }: { random: Random }): Servers {
     if (server === undefined) return
     const list = lists.get(server.datacenter)
     const at = list?.servers.findIndex(({ name }) => name === server.name) ?? -1
+    if (server.failed && server.dataId !== undefined) server.failedAt = list?.servers[at]?.failedAt ?? now
     if (event === 'leave' || event === 'reap') {
       if (list === undefined || at < 0) return
       list.servers = list.servers.toSpliced(at, 1)
@@ -192,6 +198,7 @@ export function serverInfo({ name, addr, tags, status }: SerfMember): ServerInfo
     datacenter,
     address: joinHostPort(addr, tags.port ?? ''),
     failed: status === 'failed',
+    ...(tags[DATA_TAG] !== undefined && { dataId: tags[DATA_TAG] }),
     ...(tags[RESTARTING_TAG] !== undefined && { restarting: true }),
     ...(tags[LOG_TAG] !== undefined && { proconsul: true }),
     ...(Number(tags[FEATURE_TAG]) >= EXACT_WATCHES_LEVEL && { exactWatches: true }),

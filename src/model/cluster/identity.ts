@@ -20,7 +20,7 @@ export const IDENTITY_KEY = 'proconsul-identity'
 
 /** The LAN gossip tag with an agent's cluster ID. */
 export const CLUSTER_TAG = 'proconsul_cluster'
-/** The LAN gossip tag with the data ID of a server's state. */
+/** The LAN and WAN gossip tag with the data ID of a server's state. */
 export const DATA_TAG = 'proconsul_data'
 
 /** Stands for a missing ID in reports. */

@@ -89,5 +89,7 @@ export const REGRESSIONS = {
     'servers=1 tokens database: database c2 all narrow-agent-token fail revoke maintenance',
   "a file's tags yield to the catalog's after a reboot, under enable_tag_override":
     'servers=1 clients=2 database: database c1 port in-file as-replica override promote reboot',
+  'a secondary does not ask a stray server that has rejoined the WAN':
+    'seed=71256 servers=3 clients=2 acl dc2 notifications: stray-server 48 power-cut 18',
   'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }

@@ -18,6 +18,7 @@ import {
   type ServersInput,
   serverInfo,
 } from '../../../core/gossip/servers.ts'
+import { withoutStrays } from '../../../core/gossip/stray-servers.ts'
 import { drive } from '../../../host/drive.ts'
 import type { Host } from '../../../host/host.ts'
 import { settledWithin } from '../../../host/sleep.ts'
@@ -114,7 +115,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   followServers({ pools, pool, datacenter }, addressed)
 
   function of(wanted: string): readonly ServerInfo[] {
-    const known = servers.of(wanted)
+    const known = area === 'wan' ? withoutStrays(servers.of(wanted), host.now()) : servers.of(wanted)
     // A server whose refutations cannot arrive may only seem to have failed.
     const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(wanted)
     return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known

@@ -18,6 +18,7 @@ import type { KeyOutcome, KeyRequestParams, SerfMember } from '../../../core/gos
 import type { Disk, Host } from '../../../host/host.ts'
 import { onThaw } from '../../../host/wall-steps.ts'
 import type { Coordinate } from '../../../model/catalog/coordinate.ts'
+import { DATA_TAG } from '../../../model/cluster/identity.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Member, Self } from '../../../serve/backend.ts'
 import type { JoinConfig, RuntimeConfig } from '../../config/runtime.ts'
@@ -59,7 +60,7 @@ export interface Pools extends PoolSubscriptions {
   readonly self: Pick<Self, 'join' | 'forceLeave'>
   /** Announces this server as the new leader. */
   announceLeader(): void
-  /** Changes some of this agent's tags in the LAN. */
+  /** Changes some of this agent's tags in the LAN. The data ID goes to the WAN too. */
   setTags(tags: Record<string, string>): void
   readonly unsyncedTag: UnsyncedTag
   /** Appends a suffix to this agent's `build` tag, visible in member lists; null removes it. */
@@ -114,6 +115,7 @@ export async function openPools(
     ports: { ...config.ports, serfWan },
   })
   const wanSelf = wanMember(identity(config.ports.serfWan), CONSUL_API_VERSION)
+  const wanTags = { ...wanSelf.Tags, ...dataTagOf(identityTags) }
   const events = poolEvents(config, wanSelf.Name, log)
   const wan =
     !config.server || config.ports.serfWan < 0
@@ -121,7 +123,7 @@ export async function openPools(
       : await openPool({
           ...(await loadPoolOptions('wan', deps, log)),
           name: wanSelf.Name,
-          tags: wanSelf.Tags,
+          tags: wanTags,
           tunnel: wanTunnel,
           rejectionReason: wanAdmissionCheck,
           onMember: events.wanEvent,
@@ -193,7 +195,12 @@ export async function openPools(
 
   lan.rejoin()
   wan?.rejoin()
-  const setTags = tagSetter(lan, lanTags, log)
+  const setLanTags = tagSetter(lan, lanTags, log)
+  const setWanTags = wan && tagSetter(wan, wanTags, log)
+  function setTags(changed: Record<string, string>): void {
+    setLanTags(changed)
+    setWanTags?.(dataTagOf(changed))
+  }
 
   return {
     ports: { serfLan: lan.port, serfWan: wan?.port ?? -1 },
@@ -251,12 +258,16 @@ export async function openPools(
   }
 }
 
-function tagSetter(lan: GossipPool, initial: Record<string, string>, log: Log): Pools['setTags'] {
+function dataTagOf({ [DATA_TAG]: id }: Record<string, string>): Record<string, string> {
+  return id === undefined ? {} : { [DATA_TAG]: id }
+}
+
+function tagSetter(pool: GossipPool, initial: Record<string, string>, log: Log): Pools['setTags'] {
   let tags = initial
   return (changed) => {
     if (Object.entries(changed).every(([name, value]) => tags[name] === value)) return
     tags = { ...tags, ...changed }
-    lan.setTags(tags).catch((error: unknown) => {
+    pool.setTags(tags).catch((error: unknown) => {
       log.warn('failed to update the gossip tags', { error: messageOf(error) })
     })
   }
