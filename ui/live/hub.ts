@@ -26,6 +26,8 @@ const STREAMS_MAX = 3
 const TURN_MS = 1000
 /** Reconnect backoff; the last delay repeats. */
 const BACKOFF_MS = [200, 500, 1000, 2000]
+/** The agent's refusals of a page. A proxy's 403 is a lost connection. */
+const FORBIDDEN_STREAM = /^(?:Request refused|Permission denied|ACL not found)/
 /** The agent sends a keepalive every 10 seconds. A frozen agent or a lost route never closes the connection. */
 const IDLE_TIMEOUT_MS = 25_000
 
@@ -116,10 +118,12 @@ export class Hub {
       const attempt = new Attempt(signal)
       try {
         const body = await this.#open(group, attempt.signal)
-        failures = 0
         this.#setConnected(true)
-        // The agent ends a stream when it stops, or when this client is too slow. The next one resumes from the marks.
-        await this.#receive(group, body, attempt)
+        if (body !== undefined) {
+          failures = 0
+          // The agent ends a stream when it stops, or when this client is too slow. The next one resumes from the marks.
+          await this.#receive(group, body, attempt)
+        }
       } catch {
         if (!signal.aborted) this.#setConnected(false)
       }
@@ -129,13 +133,18 @@ export class Hub {
     }
   }
 
-  async #open(group: Group, signal: AbortSignal): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
+  /** @returns undefined if the agent forbids the whole stream, which then fails each of its reads */
+  async #open(group: Group, signal: AbortSignal): Promise<ReadableStream<Uint8Array<ArrayBuffer>> | undefined> {
     const { token } = group[0]!
     const headers: Record<string, string> = { 'Last-Event-ID': group.map(({ mark }) => mark).join(',') }
     if (token !== '') headers['X-Consul-Token'] = token
     const response = await fetch(`${this.#apiRoot}/v1/follow?${group.map(parameterOf).join('&')}`, { headers, signal })
     if (response.ok && response.body !== null) return response.body
     const error = await response.text()
+    if (response.status === 403 && FORBIDDEN_STREAM.test(error)) {
+      for (const { url } of group) this.#publish(group, { Url: url, Kind: 'failure', Body: error, mark: '' })
+      return undefined
+    }
     // One tab's URL, such as that of the key `../../a`, must not stop the reads of the others.
     const refused = response.status === 400 && group.find(({ url }) => error.includes(JSON.stringify(url)))
     if (refused) {

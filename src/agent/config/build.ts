@@ -323,6 +323,7 @@ function buildHttp(read: Reader, problems: string[]): RuntimeConfig['http'] {
   return {
     blockEndpoints: read.list('http_config.block_endpoints'),
     allowWriteFrom: read.list('http_config.allow_write_http_from').flatMap((text) => readCidr(text, problems)),
+    allowedHosts: read.list('proconsul.allowed_http_hosts'),
     discoveryMaxStale: read.duration('discovery_max_stale'),
     useCache: read.isEnabled('http_config.use_cache'),
     printableOnly: !read.isEnabled('disable_http_unprintable_char_filter'),

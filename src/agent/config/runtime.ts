@@ -170,6 +170,8 @@ export interface HttpConfig {
   blockEndpoints: string[]
   /** If not empty, only addresses in these CIDR blocks may make write requests. */
   allowWriteFrom: string[]
+  /** Further names under which a browser may reach the API on loopback. */
+  allowedHosts: string[]
   /** Default staleness allowed for catalog and health reads; 0 reads from the leader. */
   discoveryMaxStale: Nanos
   /** `?cached` is honoured. */

@@ -7,12 +7,11 @@ import type { HttpHandler } from '../../host/host.ts'
 import type { WebUi } from '../../serve/http/endpoints/ui/web-ui.ts'
 import { plain } from '../../serve/http/framework/exchange.ts'
 import { requestToken } from '../../serve/http/framework/options.ts'
+import { isOwnHost } from '../../serve/http/framework/own-hosts.ts'
 import { decodePath, NO_PARAMS, parseQuery } from '../../serve/http/framework/params.ts'
 import { READ_METHODS } from '../../serve/http/framework/router.ts'
 import { READ_ONLY } from './refusals.ts'
 
-/** Any other name may be that of a web page that rebinds it to loopback. The port differs behind an SSH tunnel. */
-const LOOPBACK_HOST = /^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?$/i
 /** The routes that read with PUT or POST. A transaction that writes is refused as an RPC. */
 const READS_WITH_BODY =
   /^\/v1\/(?:txn$|internal\/acl\/authorize$|agent\/connect\/authorize$|discovery-chain\/|acl\/templated-policy\/preview\/)/
@@ -22,8 +21,8 @@ const WRONG_TOKEN = 'ACL not found: this snapshot admits only the token that "co
 /** @param ui serves the UI's own files, which a browser needs before the login */
 export function guarded(api: HttpHandler, ui: WebUi | undefined, secret: string): HttpHandler {
   return (request) => {
-    if (!LOOPBACK_HOST.test(request.header('host') ?? ''))
-      return plain(403, 'A snapshot is served only under the names 127.0.0.1 and localhost')
+    if (!isOwnHost(request.header('host') ?? ''))
+      return plain(403, 'A snapshot is served only under local names, such as 127.0.0.1 and localhost')
     const target = request.url.split('?', 1)[0]!
     const decoded = decodePath(target, false)
     const page = 'path' in decoded ? ui?.(request, decoded.path) : undefined

@@ -1,9 +1,11 @@
 /** The set-up of the HTTP and DNS handlers that is the same in every thread. */
 import { makeServiceTtls, withoutWeights, type Zone } from '../../core/dns/zone.ts'
+import { isMachineName } from '../../host/net/resolver-files.ts'
 import type { UdpReceiver } from '../../host/net/udp.ts'
 import type { InstanceSelection } from '../../model/catalog/selection.ts'
 import type { RpcBackend } from '../../serve/backend.ts'
 import type { Dns, DnsOptions } from '../../serve/dns.ts'
+import { hostName, type OwnHosts } from '../../serve/http/framework/own-hosts.ts'
 import type { HttpOptions } from '../../serve/http/index.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { withinCidrs } from './gossip/cidrs.ts'
@@ -16,6 +18,7 @@ export function httpOptionsOf(config: RuntimeConfig): HttpOptions {
     bodyBytesMax: config.http.bodyBytesMax,
     validateKeys: config.http.validateKeys,
     responseHeaders: config.httpResponseHeaders,
+    ownHosts: ownHostsOf(config),
     enableScriptChecks: config.enableScriptChecks,
     sharedNode: config.agentless.agentApi ? config.agentless.nodeName : undefined,
     prometheus: config.telemetry.prometheusRetention > 0,
@@ -31,6 +34,11 @@ export function httpOptionsOf(config: RuntimeConfig): HttpOptions {
     enableDebug: config.http.debug,
     acl: config.acl,
   }
+}
+
+function ownHostsOf({ http, nodeName, dns }: RuntimeConfig): OwnHosts {
+  const domains = [dns.domain, dns.altDomain].flatMap((domain) => (domain === '' ? [] : `.${domain}`))
+  return { names: [...http.allowedHosts, nodeName, ...domains].map(hostName), isMachineName }
 }
 
 export function dnsOptionsOf(config: RuntimeConfig, backend: RpcBackend): Pick<DnsOptions, 'zone' | 'cache'> {

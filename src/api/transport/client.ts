@@ -325,13 +325,21 @@ async function* chunksOf({ body }: Response): AsyncGenerator<Uint8Array> {
   }
 }
 
+/** Whether this runs in a web page of the URL's origin. To any other, a further header would need a CORS preflight. */
+function isOwnOrigin(url: string): boolean {
+  const { location } = globalThis as { location?: { href: string; origin: string } }
+  return location !== undefined && new URL(url, location.href).origin === location.origin
+}
+
 /** The default transport, based on `fetch`. */
 export const fetchTransport: Transport = async ({ url, body: requestBody, streamed, ...request }) => {
   // The key "." would become the root, and a recursive delete would remove all keys.
   if (hasDotName(url)) throw new RangeError('the names "." and ".." cannot be used in the path of a URL')
   const sent = isStream(requestBody) ? { body: streamOf(requestBody), duplex: 'half' as const } : { body: requestBody }
   // Disable compression for streams: Consul's log stream would declare gzip but arrive uncompressed.
-  const headers = streamed ? { ...request.headers, 'Accept-Encoding': 'identity' } : request.headers
+  const headers = { ...request.headers, ...(streamed && { 'Accept-Encoding': 'identity' }) }
+  // Behind a proxy that replaces `Host`, only a header tells the agent a page's own POST from that of a foreign form.
+  if (request.method === 'POST' && isOwnOrigin(url)) Object.assign(headers, { 'X-Requested-With': 'fetch' })
   const response = await fetch(url, { ...request, headers, ...sent })
   if (streamed && response.status === 200) {
     const header = (name: string) => response.headers.get(name)

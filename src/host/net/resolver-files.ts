@@ -44,6 +44,11 @@ export function readResolverSettings(): ResolverSettings {
   return { ...resolvConf(), hosts: hosts(), ...nsswitch() }
 }
 
+/** Whether this is the host name, or a name that the hosts file takes away from DNS. @param name as from `hostsKey` */
+export function isMachineName(name: string): boolean {
+  return name === hostsKey(hostname()) || hosts().has(name)
+}
+
 export function hostsKey(name: string): string {
   return name.toLowerCase().replace(/\.$/, '')
 }

@@ -42,9 +42,11 @@ import {
   pushMeta,
   type RpcExchange,
 } from './framework/exchange.ts'
+import { ForeignPages, requireOwnToken } from './framework/foreign-pages.ts'
 import { LocalRequests } from './framework/local-requests.ts'
 import { makeOperations, type Operation } from './framework/operations.ts'
 import { requestToken } from './framework/options.ts'
+import type { OwnHosts } from './framework/own-hosts.ts'
 import {
   cleanPath,
   decodePath,
@@ -76,6 +78,8 @@ export interface HttpOptions {
   validateKeys?: boolean
   /** Headers added to every API response (http_config.response_headers). */
   responseHeaders?: Record<string, string>
+  /** Further names under which a browser may reach the API on loopback. */
+  ownHosts?: OwnHosts
   /** Whether script checks may be registered over HTTP (enable_script_checks). */
   enableScriptChecks?: boolean
   /** The catalog node on which the agent API acts instead of this server (proconsul.agentless.agent_api). */
@@ -242,6 +246,7 @@ class HttpApi<B extends RpcBackend> {
   readonly #operation: (route: Route, method: string) => Operation
   readonly #context: HttpContext<B>
   readonly #localRequests: LocalRequests
+  readonly #foreignPages: ForeignPages
 
   constructor(backend: B, options: HttpOptions, invoke: Invoke<B>) {
     this.#backend = backend
@@ -252,6 +257,7 @@ class HttpApi<B extends RpcBackend> {
     this.#reportLimit = limitReporter({ now: () => backend.now(), metrics: backend.registry, log: this.#log })
     this.#operation = makeOperations(backend.registry)
     this.#localRequests = new LocalRequests(backend, this.#reportLimit)
+    this.#foreignPages = new ForeignPages(options.responseHeaders, options.ownHosts)
     this.#context = httpContext(backend, options, options.subRequests ?? this.handle, this.#reportLimit)
   }
 
@@ -403,6 +409,12 @@ class HttpApi<B extends RpcBackend> {
     if (mayWrite !== undefined && !READ_METHODS.has(method) && !mayWrite(exchange.request.remote.host)) {
       throw new HttpError(403, 'Access is restricted')
     }
+    const objection = this.#foreignPages.objection(exchange)
+    if (objection === undefined) return this.#receive(exchange, route)
+    return requireOwnToken(exchange, objection).then(() => this.#receive(exchange, route))
+  }
+
+  #receive(exchange: Exchange<B>, route: Route): Responding {
     if (exchange.request.isBodyRefused) throw refusal(this.#reportLimit, 'large_writes', exchange.activity, true)
     if (exchange.request.tooLarge) this.#refuseOversizedBody(exchange.request, route)
     if (needsReservation(exchange, route)) return withReservation(exchange, route, () => this.#admit(exchange, route))

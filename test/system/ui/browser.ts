@@ -39,7 +39,10 @@ const HARMLESS = /Failed to load resource|ERR_|^Applying inline style/
 let browser: Promise<Browser> | undefined
 
 /** @returns a function that opens pages, and the list of errors from all of them */
-export function browsing(): { open(url: string, options?: BrowserContextOptions): Promise<Page>; errors: string[] } {
+export function browsing(flags: readonly string[] = []): {
+  open(url: string, options?: BrowserContextOptions): Promise<Page>
+  errors: string[]
+} {
   const errors: string[] = []
   after(async () => {
     await (await browser)?.close()
@@ -48,7 +51,7 @@ export function browsing(): { open(url: string, options?: BrowserContextOptions)
   return {
     errors,
     async open(url, options) {
-      browser ??= chromium.launch({ executablePath: BROWSER!, args: QUIET })
+      browser ??= chromium.launch({ executablePath: BROWSER!, args: [...QUIET, ...flags] })
       const page = await (await (await browser).newContext(options)).newPage()
       page.on('pageerror', (error) => errors.push(String(error)))
       page.on('console', (message) => {

@@ -92,6 +92,10 @@ export const NODE_KEYS = [
     "Directories from which a CA configuration set over HTTP may read Vault credentials. `[]` also withholds the server's AWS identity.",
     { fallback: ['/run/secrets', '/var/run/secrets'] },
   ),
+  stringList(
+    'proconsul.allowed_http_hosts',
+    'Public host names under which a [browser](security.md#web-pages) may use the API on loopback without a token. `.example.com` matches all below it.',
+  ),
   string('proconsul.otlp_endpoint', 'URL of an OpenTelemetry collector that receives metrics over OTLP/HTTP.'),
   string('proconsul.state_engine', 'Selected the state store of earlier versions. The state is always in memory.', {
     inactive: 'ignored',
