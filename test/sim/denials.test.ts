@@ -8,6 +8,7 @@ import { runDoctor } from './agents/doctor.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
 
 const MADE_UP = '99999999-9999-4999-8999-999999999999'
+const READS_AGENTS = 'agent_prefix "" { policy = "read" }'
 
 class Site extends Datacenter {
   #policies = 0
@@ -142,6 +143,25 @@ test("a rule that would be an exception from the token's deny is marked", () =>
       marked.map(({ Rule }) => Rule),
       ['key "s/a" { policy = "write" }'],
     )
+  }))
+
+test("callers without a token do not own each other's rows, at their agent or at a server", () =>
+  runIn(new Site(), async (site) => {
+    const [shared, own] = [await site.token(READS_AGENTS), await site.token(READS_AGENTS)]
+    const as = { token: shared.SecretID }
+    await site.send('PUT /v1/kv/before-it-was-the-default', 'v', as)
+    await site.setToken('default', shared)
+    await site.send('PUT /v1/kv/tokenless', 'v', { token: '' })
+    await site.send('PUT /v1/kv/own', 'v', { token: own.SecretID })
+    const shown = async (token: string, scope = 'agent') => {
+      const rows = (await site.report('', { token, scope })).Denials.filter(({ Origin }) => Origin === 'caller')
+      assert.equal(rows.length, 3)
+      return rows.flatMap(({ Address, Missing }) => [Address, Missing[0]!.Name]).filter((text) => text !== WITHHELD)
+    }
+    for (const token of ['', shared.SecretID])
+      for (const scope of ['agent', 'acl']) assert.deepEqual(await shown(token, scope), [], scope)
+    assert.deepEqual((await site.report(`?accessor=${shared.AccessorID}`, { token: '' })).Denials, [])
+    assert.deepEqual((await shown(own.SecretID)).slice(1), ['own'])
   }))
 
 test('the record holds no secret, withstands strangers, and shows a reader only what it may see', () =>

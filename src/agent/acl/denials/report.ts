@@ -18,7 +18,7 @@ import {
 import type { Self } from '../../../serve/backend.ts'
 import { mayRead } from '../../../serve/http/framework/permit.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
-import type { ResolveToken } from '../resolved-token.ts'
+import { type ResolveToken, tokenOfAuthorizer } from '../resolved-token.ts'
 import type { DenialRecorder } from './recorder.ts'
 
 /** Of one agent. Every group of the record has at least its latest rows among them. */
@@ -28,7 +28,7 @@ export interface DenialsDeps {
   config: Pick<RuntimeConfig, 'acl' | 'nodeName'>
   host: Pick<Host, 'date' | 'log'>
   /** Undefined without ACLs. */
-  denials: Pick<DenialRecorder, 'record'> | undefined
+  denials: Pick<DenialRecorder, 'record' | 'tokens'> | undefined
   callers: Pick<RecentCallers, 'collect'>
   resolveToken: ResolveToken
   local: Pick<Self, 'checks' | 'ttlOf'>
@@ -42,7 +42,7 @@ export async function agentDenials(deps: DenialsDeps, { Token = '', Accessor }: 
   // Read workers pass on their denials together with their callers.
   await deps.callers.collect?.()
   const rows = (deps.denials?.record.list(deps.host.date()) ?? []).filter(
-    (row) => Accessor === '' || (row.accessor === Accessor && showsCaller(authorizer, row)),
+    (row) => Accessor === '' || (row.accessor === Accessor && showsCaller(deps, authorizer, row)),
   )
   const DefaultPolicy = acl.enabled ? acl.defaultPolicy : ''
   return {
@@ -53,10 +53,18 @@ export async function agentDenials(deps: DenialsDeps, { Token = '', Accessor }: 
 
 export const latestFirst = (a: AclDenial, b: AclDenial): number => Date.parse(b.LastTime) - Date.parse(a.LastTime)
 
-/** All callers without a token share the anonymous one, so its rows are nobody's own. */
-const isOwn = ({ accessor }: Authorizer, row: DenialRow) => accessor === row.accessor && accessor !== ANONYMOUS_TOKEN_ID
+/**
+ * A token that stands for the callers without one is nobody's own: the anonymous token, the default token and the DNS
+ * token. A server cannot tell whether the token of an RPC is another agent's default token.
+ */
+function isOwn({ denials }: DenialsDeps, reader: Authorizer, { accessor, group, operation }: DenialRow): boolean {
+  if (reader.accessor !== accessor || accessor === ANONYMOUS_TOKEN_ID) return false
+  if (group !== 'agent' && (group !== 'token' || operation.startsWith('RPC '))) return false
+  return tokenOfAuthorizer(reader)?.SecretID !== denials?.tokens?.defaultToken()
+}
 
-const showsCaller = (reader: Authorizer, row: DenialRow) => isOwn(reader, row) || maySeeCallers(reader)
+const showsCaller = (deps: DenialsDeps, reader: Authorizer, row: DenialRow) =>
+  isOwn(deps, reader, row) || maySeeCallers(reader)
 
 /** @param reader has `agent:read` on this agent */
 export function shownTo(deps: DenialsDeps, reader: Authorizer, rows: readonly DenialRow[]): AclDenial[] {
@@ -70,12 +78,12 @@ export function shownTo(deps: DenialsDeps, reader: Authorizer, rows: readonly De
 
   function shown(row: DenialRow): AclDenial {
     const mayName = ({ resource, name }: Need) =>
-      name === '' || readsAllNames || isOwn(reader, row) || reader.allowed(resource, 'read', name)
+      name === '' || readsAllNames || isOwn(deps, reader, row) || reader.allowed(resource, 'read', name)
     const names = row.needs.map((need) => (mayName(need) ? secrets.redact(need.name) : WITHHELD))
     const hasRule = row.needs.every(({ hasRule, name }, at) => hasRule && names[at] === name)
-    const hasCaller = showsCaller(reader, row)
+    const hasCaller = showsCaller(deps, reader, row)
     const isNobody = row.accessor === UNKNOWN_ACCESSOR || row.accessor === ANONYMOUS_TOKEN_ID
-    const readsToken = isOwn(reader, row) || reader.allowed('acl', 'read', '')
+    const readsToken = isOwn(deps, reader, row) || reader.allowed('acl', 'read', '')
     const CheckID = checkIds.has(row.checkId) ? row.checkId : ''
     return {
       Node,
