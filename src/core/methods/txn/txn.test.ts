@@ -49,12 +49,16 @@ const nodeGet = (name: string): TxnOp => ({ ...NO_TXN_OP, Node: { Verb: 'get', N
 
 test('the response does not show whether an unreadable key or node exists', () => {
   const verbs = ['get', 'get-or-empty', 'get-tree', 'check-index', 'check-session', 'check-not-exists'] as const
-  for (const op of [...verbs.map((verb) => kv(verb, 'secret')), nodeGet('secret')]) {
+  const writes = ['set', 'cas', 'delete', 'delete-cas', 'delete-tree', 'lock', 'unlock'] as const
+  for (const op of [...[...verbs, ...writes].map((verb) => kv(verb, 'secret')), nodeGet('secret')]) {
     const [missing, present] = ['other', 'secret'].map((name) => {
       const { call } = makeCluster()
       call('KVS.Apply', { Op: 'set', DirEnt: anEntry({ Key: name }) })
       call('Catalog.Register', aRegistration({ Node: name }))
-      return call('Txn.Read', { Token: 'own', Ops: [op] }, OWN_ONLY)
+      return [
+        call('Txn.Read', { Token: 'own', Ops: [op] }, OWN_ONLY),
+        call('Txn.Apply', { Token: 'own', Ops: [op, kv('check-not-exists', 'own')] }, OWN_ONLY),
+      ]
     })
     assert.deepEqual(missing, present, op.KV?.Verb ?? 'node')
   }
@@ -71,12 +75,12 @@ test('an unreadable get neither fails a read nor shifts the indexes of its error
   )
 })
 
-test('an unreadable get remains a condition of the writes beside it', () => {
+test('an unreadable get is refused beside writes, whose condition it is', () => {
   const { call } = makeCluster()
-  const { Errors } = call('Txn.Apply', { Ops: [kv('get', 'secret'), kv('set', 'own')] }, OWN_ONLY)
+  const { Errors } = call('Txn.Apply', { Ops: [kv('get', 'secret'), kv('set', 'own'), nodeGet('secret')] }, OWN_ONLY)
   assert.deepEqual(
-    Errors?.map(({ OpIndex }) => OpIndex),
-    [0],
+    Errors?.map(({ OpIndex, What }) => `${OpIndex} ${What}`),
+    ['0 Permission denied', '2 Permission denied'],
   )
 })
 

@@ -50,7 +50,7 @@ import { authorizeIntentions } from '../mesh/stored-names.ts'
 import { PendingWork } from '../pending-work.ts'
 import type { Checked, Env, FoundOnce, MethodTable } from '../table.ts'
 import { isDelete } from '../write-scope.ts'
-import { readsHiddenTree, renumbered, withoutHiddenGets } from './hidden-gets.ts'
+import { readsHiddenTree, refuseHiddenGet, renumbered, withoutHiddenGets } from './hidden-gets.ts'
 import { RepeatedResults, ResultCollector } from './results.ts'
 
 /** After the commit it is too late to refuse, so there is room for the transaction's own writes and concurrent ones. */
@@ -64,7 +64,7 @@ export const txnMethods = {
     kind: 'write',
     errorPrefix: 'raft apply failed: ',
     propose(txn, args, authorizer, env) {
-      const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, env)
+      const { ops, errors } = prepare(txn, args.Ops ?? [], authorizer, env, 'write')
       if (errors.length > 0) return { response: { Results: null, Errors: errors } }
       limitRepetition(txn, ops, env)
       if (ops.some(({ KV }) => KV?.Verb === 'get-or-empty'))
@@ -101,7 +101,7 @@ export const txnMethods = {
     kind: 'once',
     usesServerMemory: true,
     run(txn, args, authorizer, context) {
-      const { ops: all, errors } = prepare(txn, args.Ops ?? [], authorizer, context)
+      const { ops: all, errors } = prepare(txn, args.Ops ?? [], authorizer, context, 'read')
       if (errors.length > 0) return { Results: null, Errors: errors }
       const ops = withoutHiddenGets(all, authorizer)
       const { response, parts = response.Results } = readTxn(txn, ops)
@@ -129,6 +129,7 @@ function prepare(
   received: readonly TxnOp[],
   authorizer: Authorizer,
   env: TxnEnv,
+  kind: 'read' | 'write',
 ): { ops: TxnOp[]; errors: TxnError[] } {
   // Ignored fields pass no limit or authorization, so they must not reach the log.
   const requested = received.map(withoutIgnoredFields)
@@ -142,6 +143,7 @@ function prepare(
   const errors: TxnError[] = []
   const ops = requested.map((op, index) => {
     try {
+      if (kind === 'write') refuseHiddenGet(op, authorizer)
       return prepareOp(txn, op, authorizer, env)
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error
@@ -212,7 +214,7 @@ function vetKey({ Verb, DirEnt: { Key }, ExpireAfter }: TxnKVOp, authorizer: Aut
   if (Key === '' && Verb !== 'delete-tree') throw refused('Must provide key')
   validateExpireAfter(Verb, ExpireAfter)
   switch (Verb) {
-    // These verbs are not refused: their results are filtered.
+    // The results of these verbs are filtered. See also hidden-gets.ts.
     case 'get':
     case 'get-or-empty':
     case 'get-tree':
