@@ -2,7 +2,9 @@
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { socketPath } from '../../base/net/host-port.ts'
 import type { ConfigDirectory } from './config-directory.ts'
-import { type Draft, VAULT_DIRS } from './config-text.ts'
+import type { Draft } from './config-text.ts'
+
+const VAULT_DIRS = 'proconsul.vault_credential_dirs'
 
 /** The defaults of these keys are secure, so they are not written. */
 const INSECURE_SETTINGS: Draft = {
@@ -49,7 +51,7 @@ export function risksOf(existing: ConfigDirectory, config: RuntimeConfig): strin
     const key = `tls.${block}.tls_min_version`
     if (['TLSv1_0', 'TLSv1_1'].includes(String(existing.get(key)))) warn(key, 'obsolete versions of TLS are allowed')
   }
-  if (config.server && existing.isSet(VAULT_DIRS))
+  if (config.server && config.connect.vaultCredentialDirs.length > 0)
     warn(VAULT_DIRS, "operator:write can obtain those files, and a login with this server's AWS credentials")
   const bootstrap = bootstrapKey(existing)
   if (bootstrap !== undefined) warn(bootstrap, 'this server can start a second cluster if it loses its data: remove it')

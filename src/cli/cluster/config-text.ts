@@ -11,7 +11,6 @@ export type Draft = Record<string, string | number | boolean | readonly string[]
 export const HTTPS_PORT = 8501
 const GRPC_PORT = 8502
 const GRPC_TLS_PORT = 8503
-export const VAULT_DIRS = 'proconsul.vault_credential_dirs'
 
 /** What makes the cluster secure. An existing file must not contradict it. */
 export function requiredSettings(role: NodeRole): Draft {

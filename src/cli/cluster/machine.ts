@@ -43,7 +43,6 @@ import {
   hclOf,
   requiredSettings,
   serverListeners,
-  VAULT_DIRS,
 } from './config-text.ts'
 import { checkOwnAddresses } from './own-address.ts'
 import { rootConfigDisk, rootFiles } from './root-files.ts'
@@ -336,8 +335,6 @@ export class Machine {
     if (!this.#hadCredentials()) this.suggest(serverListeners(this.#setting('bind_addr') || undefined))
     const names = [...(this.#flags['additional-name'] ?? []), ...this.#defaultNames(claim.Node)]
     ownKeys['proconsul.enrollment.names'] = [...new Set(names)]
-    // Lists add up, so this removes only the default. A cluster that is adopted may have a CA that needs it.
-    if (!this.hasServerData()) ownKeys[VAULT_DIRS] = []
   }
 
   /** In the order in which they are written. */

@@ -12,7 +12,7 @@ test('connect is enabled unless a file disables it', () => {
     caProvider: 'consul',
     caConfig: {},
     clusterId: '',
-    vaultCredentialDirs: ['/run/secrets', '/var/run/secrets'],
+    vaultCredentialDirs: [],
     virtualRanges: { v4: '', v6: '' },
   })
 })

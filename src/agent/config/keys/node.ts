@@ -89,8 +89,7 @@ export const NODE_KEYS = [
   }),
   stringList(
     'proconsul.vault_credential_dirs',
-    "Directories from which a CA configuration set over HTTP may read Vault credentials. `[]` also withholds the server's AWS identity.",
-    { fallback: ['/run/secrets', '/var/run/secrets'] },
+    "Directories whose files a CA configuration set over HTTP may send to any Vault. Any entry also gives it the server's AWS identity.",
   ),
   stringList(
     'proconsul.allowed_http_hosts',

@@ -1,7 +1,8 @@
-/** Which Vault logins may use the server's own AWS credentials. test/interop/vault has the rules for files. */
+/** Which Vault logins may use the server's own credentials. test/interop/vault has the rules for directories. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { makeLog } from '../../../base/logging/log.ts'
+import { load } from '../../config/build.testing.ts'
 import { type FilePolicy, restrictedFiles } from './vault-files.ts'
 import { type VaultSettings, vaultSettings } from './vault-settings.ts'
 
@@ -34,4 +35,16 @@ test('the local and the stored configuration keep it, for their own Vault only',
     await assert.rejects(check(aws({}, 'https://other.test'), { [source]: aws({}) }), REFUSED)
     await assert.rejects(check(aws({}), { [source]: aws(KEYS) }), REFUSED)
   }
+})
+
+test("by default, a pod's token and the server's AWS identity go only to the Vault that is configured", async () => {
+  const allowedDirs = load({ args: ['-dev'] }).config.connect.vaultCredentialDirs
+  const AuthMethod = { Type: 'kubernetes', Params: { role: 'r' } }
+  const pod = (Address: string) => vaultSettings({ Config: { Address, IntermediatePKIPath: 'b', AuthMethod } })
+  for (const source of ['local', 'stored']) {
+    const policy = { allowedDirs, [source]: pod('https://vault.test') }
+    await check(pod('https://vault.test'), policy)
+    await assert.rejects(check(pod('https://other.test'), policy), /outside the directories/)
+  }
+  await assert.rejects(check(aws({}), { allowedDirs }), REFUSED)
 })

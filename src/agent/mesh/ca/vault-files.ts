@@ -30,6 +30,7 @@ export interface VaultFiles {
 }
 
 const SETTING = 'proconsul.vault_credential_dirs'
+const SAME_IN_FILES = 'set the same address and auth method in connect.ca_config on every server'
 const EXEMPTION_ENDS =
   "; it is exempt only while Vault's address, namespace, auth method and TLS settings stay the same"
 /** Large enough for a bundle of all public root certificates. */
@@ -53,7 +54,7 @@ export async function restrictedFiles(settings: VaultSettings, policy: FilePolic
         const wasUsed = [local, stored].some((other) => other !== undefined && pathsOf(other)[field] === path)
         throw notAllowed(path, ` (${field}${wasUsed ? EXEMPTION_ENDS : ''})`)
       }
-      log.warn(`The stored CA configuration reads a file outside ${SETTING}: add its directory there`, { field, path })
+      log.warn(`The stored CA configuration reads a file outside ${SETTING}: ${SAME_IN_FILES}`, { field, path })
       exempt.add(path)
     }
   }
@@ -72,8 +73,7 @@ function checkServerIdentity(settings: VaultSettings, { allowedDirs, local, stor
     (other) => other !== undefined && usesServerIdentity(other.login) && hasSameDestination(other, settings),
   )
   if (isInherited) return
-  const advice = 'set the same address and auth method in connect.ca_config on every server'
-  throw refused(`the login may not use this server's AWS credentials while ${SETTING} is empty: ${advice}`)
+  throw refused(`the login may not use this server's AWS credentials while ${SETTING} is empty: ${SAME_IN_FILES}`)
 }
 
 /** The paths that the settings cause to be read, by field name. */
@@ -156,6 +156,6 @@ async function readRegularFile(path: string): Promise<string> {
 }
 
 function notAllowed(path: string, detail = ''): ConsulError {
-  const advice = `move it, or add its directory to ${SETTING} on every server${detail}`
+  const advice = `${SAME_IN_FILES}, or add its directory to ${SETTING} there${detail}`
   return refused(`${quoteGo(path)} is outside the directories allowed for Vault credentials: ${advice}`)
 }
