@@ -6,6 +6,7 @@
 import type { CheckDefinition } from '../api/endpoints/agent.ts'
 import { ApiError, type Consul, type HealthCheck, type ServiceDefinition } from '../api/index.ts'
 import { fold } from '../base/text/text.ts'
+import { withoutUrlSecrets } from '../base/text/url-secrets.ts'
 import { withoutPassword } from '../base/text/without-password.ts'
 import { serviceCheckId } from '../model/catalog/health.ts'
 
@@ -69,7 +70,7 @@ function statusApplies({ Type, Output }: HealthCheck, definition: CheckDefinitio
   if (Type !== type) return false
   const target = HTTP ?? TCP ?? GRPC
   if (target === undefined || Output === '') return !hasMoved
-  // Such as "HTTP GET URL: 200 OK" or "TCP connect ADDRESS: Success". Only Consul shows a password.
+  // Such as "HTTP GET URL: 200 OK" or "TCP connect ADDRESS: Success". What an agent hides depends on its version.
   const result = Output.split(' ').slice(2).join(' ')
-  return [target, withoutPassword(target)].some((shown) => result.startsWith(`${shown}: `))
+  return [target, withoutPassword(target), withoutUrlSecrets(target)].some((shown) => result.startsWith(`${shown}: `))
 }

@@ -10,7 +10,7 @@ import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { INTERVAL_MS, type Registry } from '../../base/metrics/metrics.ts'
 import type { Millis } from '../../base/text/units.ts'
-import { withoutPassword } from '../../base/text/without-password.ts'
+import { withoutUrlSecrets } from '../../base/text/url-secrets.ts'
 import { otlpTransport } from '../../host/otlp-transport.ts'
 import { dependencyOf } from '../../host/process/libraries.ts'
 import { otlpPoints } from './otlp-points.ts'
@@ -79,7 +79,7 @@ function makeExporter({ endpoint, log }: OtlpOptions, preferences: Required<Push
     env: process.env,
     parseHeaders: parseKeyPairsIntoRecord,
   })
-  const fields = { endpoint: withoutPassword(url) }
+  const fields = { endpoint: withoutUrlSecrets(url) }
   let loggedAt: number | undefined
   let latest: Promise<unknown> = Promise.resolve()
 

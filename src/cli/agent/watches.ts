@@ -4,6 +4,7 @@
  * changes. Handler output and errors are logged. Source: agent/agent.go (reloadWatches), agent/watch_handler.go.
  */
 
+import { redactWatch } from '../../agent/config/input/secrets.ts'
 import { type Consul, type Plain, parseWatch, type WatchPlan, writePlain } from '../../api/index.ts'
 import { pause } from '../../api/transport/retry.ts'
 import type { WatchRun } from '../../api/watching/watch.ts'
@@ -11,8 +12,10 @@ import { parseGoDuration } from '../../base/go/duration.ts'
 import { canonicalHeaderName } from '../../base/go/header.ts'
 import { ignoreError } from '../../base/ignore-error.ts'
 import type { Log } from '../../base/logging/log.ts'
+import { withoutSecret } from '../../base/logging/secrets.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { withoutPassword } from '../../base/text/without-password.ts'
+import { requestSecrets, withoutUrlPath } from '../../base/text/url-secrets.ts'
+import { withoutArguments } from '../../base/text/without-password.ts'
 import type { Drainable } from '../../host/host.ts'
 import { send } from '../../host/http-client/client.ts'
 import { authorizationOf, parseUrl } from '../../host/http-client/url.ts'
@@ -22,7 +25,7 @@ import { untilAborted } from '../../host/sleep.ts'
 import { exitError } from '../child.ts'
 
 type Handler =
-  | { kind: 'program'; command: Command; shown: string }
+  | { kind: 'program'; command: Command }
   | { kind: 'request'; url: string; method: string; headers: [string, string][]; timeoutMs: number; verify: boolean }
 
 export interface ConfiguredWatch {
@@ -44,6 +47,8 @@ export interface RunningWatches extends Drainable {
 /** Maximum handler output that is logged; the end is kept. */
 const OUTPUT_BYTES_MAX = 4096
 const TIMEOUT_MS = 10_000
+/** The client's errors start with the method and the URL. */
+const QUOTED_URL = /(?<=^\w{1,16} )"(?:[^"\\]|\\.)*"/
 const HANDLER_KEYS = ['handler', 'args', 'handler_type', 'http_handler_config']
 
 /** @throws Error for the first invalid watch */
@@ -71,7 +76,7 @@ function compileWatch(params: Record<string, Plain>, log: Log): Omit<ConfiguredW
     if (type === 'http') request = readRequest(params.http_handler_config)
     plan = parseWatch(params, HANDLER_KEYS)
   } catch (error) {
-    throw new Error(`Failed to parse watch (${JSON.stringify(params)}): ${messageOf(error)}`)
+    throw new Error(`Failed to parse watch (${JSON.stringify(redactWatch(params))}): ${messageOf(error)}`)
   }
   const { handler, args } = plan.rest
   if (handler !== undefined) {
@@ -82,9 +87,9 @@ function compileWatch(params: Record<string, Plain>, log: Log): Omit<ConfiguredW
   const count = [handler, program, request].filter((one) => one !== undefined).length
   if (count > 1) throw new Error('Only one watch handler allowed')
   if (request !== undefined) return { plan, handler: request }
-  if (program !== undefined) return { plan, handler: { kind: 'program', command: program, shown: program.join(' ') } }
+  if (program !== undefined) return { plan, handler: { kind: 'program', command: program } }
   if (handler === undefined) throw new Error('Must define a watch handler')
-  return { plan, handler: { kind: 'program', command: { shell: handler }, shown: handler } }
+  return { plan, handler: { kind: 'program', command: { shell: handler } } }
 }
 
 function readArgs(args: Plain): string[] {
@@ -197,12 +202,13 @@ function runWatch(consul: Consul, watch: ConfiguredWatch, own: RunningWatch, han
  * kill the program.
  */
 async function runProgram(
-  { command, shown }: Handler & { kind: 'program' },
+  { command }: Handler & { kind: 'program' },
   index: string,
   encoded: string,
   log: Log,
   signal: AbortSignal,
 ): Promise<void> {
+  const shown = withoutArguments('shell' in command ? command.shell : command.join(' '))
   const output = makeTail()
   const env = { ...process.env, CONSUL_INDEX: index }
   const failed = (error: string) => log.error('Failed to run watch handler', { watch_handler: shown, error })
@@ -213,7 +219,9 @@ async function runProgram(
       if (failure !== undefined) failed(failure)
       log.debug('watch handler output', { watch_handler: shown, output: output.text() })
     } catch (error) {
-      failed(messageOf(error))
+      // A whole command line may have been given as the program.
+      const [program = ''] = 'shell' in command ? [] : command
+      failed(messageOf(error).replaceAll(program, () => withoutArguments(program)))
     }
   }
   await untilAborted(run(), signal).catch(ignoreError('only the abort rejects'))
@@ -226,11 +234,12 @@ async function sendRequest(
   log: Log,
   signal: AbortSignal,
 ): Promise<void> {
-  const watch = withoutPassword(url)
+  const watch = withoutUrlPath(url)
   const output = makeTail()
   try {
+    const sent = requestHeaders(url, headers, index)
     const { status } = await send(
-      { method, url, headers: requestHeaders(url, headers, index), body: `${encoded}\n` },
+      { method, url, headers: sent, body: `${encoded}\n` },
       {
         tls: { skipVerify: !verify, serverName: '' },
         timeoutMs,
@@ -240,10 +249,12 @@ async function sendRequest(
         onBody: output.add,
       },
     )
-    if (status >= 200 && status <= 299) log.trace('http watch handler output', { watch, output: output.text() })
-    else log.error('http watch handler failed with output', { watch, status, output: output.text() })
+    const text = [...requestSecrets(url, sent), parseUrl(url).path].reduce(withoutSecret, output.text())
+    if (status >= 200 && status <= 299) log.trace('http watch handler output', { watch, output: text })
+    else log.error('http watch handler failed with output', { watch, status, output: text })
   } catch (error) {
-    if (!signal.aborted) log.error('Failed to invoke http watch handler', { watch, error: messageOf(error) })
+    const reason = messageOf(error).replace(QUOTED_URL, () => `"${watch}"`)
+    if (!signal.aborted) log.error('Failed to invoke http watch handler', { watch, error: reason })
   }
 }
 

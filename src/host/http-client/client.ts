@@ -4,13 +4,14 @@
  */
 
 import { quoteGo } from '../../base/go/quote.ts'
+import { withoutUrlSecrets } from '../../base/text/url-secrets.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { type ExchangeOptions, exchange } from './exchange.ts'
 import { locationOf, type RedirectPolicy, redirected } from './redirects.ts'
 import { type HttpRequest, validateMethod } from './request.ts'
 import { BodyError, describeRequestError } from './request-error.ts'
 import type { ResponseHead } from './response-reader.ts'
-import { parseUrl, urlText } from './url.ts'
+import { parseUrl, serializeUrl } from './url.ts'
 
 const REDIRECTS_MAX = 10
 const HEADERS_TIMEOUT = 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)'
@@ -25,7 +26,7 @@ export interface ClientOptions extends Omit<ExchangeOptions, 'signal' | 'upload'
 /**
  * Sends a request and follows its redirects, all within `timeoutMs`.
  * @returns the last response, after its body has gone to `onBody`
- * @throws Error with Go's message, which includes the URL with its password redacted
+ * @throws Error with Go's message, which includes the URL with its credentials redacted
  */
 export async function send(
   { method, url, headers, body }: Omit<HttpRequest, 'url'> & { url: string },
@@ -65,7 +66,8 @@ export async function send(
     const isBodyTimeout = error instanceof BodyError && error.cause === timeout
     const reason = isBodyTimeout ? BODY_TIMEOUT : describeRequestError(request.url, error)
     const verb = method.slice(0, 1) + method.slice(1).toLowerCase()
-    throw new Error(`${verb} ${quoteGo(lastLocation ?? urlText(request.url))}: ${reason}`, { cause: error })
+    const shown = withoutUrlSecrets(lastLocation ?? serializeUrl(request.url), '***')
+    throw new Error(`${verb} ${quoteGo(shown)}: ${reason}`, { cause: error })
   } finally {
     clearTimeout(timer)
     signal?.removeEventListener('abort', stop)

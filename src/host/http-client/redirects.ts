@@ -1,10 +1,11 @@
 /** Builds the request that follows a redirect, as Go's client does (net/http/client.go). Pure. */
 import { quoteGo } from '../../base/go/quote.ts'
 import { messageOf } from '../../base/message-of.ts'
+import { withoutUrlSecrets } from '../../base/text/url-secrets.ts'
 import { fullAddress } from './proxies.ts'
 import type { HttpRequest } from './request.ts'
 import type { ResponseHead } from './response-reader.ts'
-import { type HttpUrl, hostAndPort, resolveUrl, urlText } from './url.ts'
+import { type HttpUrl, hostAndPort, resolveUrl, serializeUrl } from './url.ts'
 
 const REDIRECTS = new Set([301, 302, 303, 307, 308])
 const CREDENTIAL_HEADERS = /^(?:authorization|www-authenticate|cookie2?|proxy-authorization|proxy-authenticate)$/i
@@ -60,7 +61,10 @@ export function redirected(
   return {
     url,
     method: keepsMethod || request.method === 'HEAD' ? request.method : 'GET',
-    headers: { ...Object.fromEntries(forwarded), ...(hasReferer || isDowngrade ? {} : { Referer: [urlText(from)] }) },
+    headers: {
+      ...Object.fromEntries(forwarded),
+      ...(hasReferer || isDowngrade ? {} : { Referer: [serializeUrl(from)] }),
+    },
     body: keepsMethod ? request.body : '',
   }
 }
@@ -70,7 +74,9 @@ export function resolveLocation(base: HttpUrl, location: string): HttpUrl {
   try {
     return resolveUrl(base, location)
   } catch (error) {
-    throw new Error(`failed to parse Location header ${quoteGo(location)}: ${messageOf(error)}`, { cause: error })
+    throw new Error(`failed to parse Location header ${quoteGo(withoutUrlSecrets(location))}: ${messageOf(error)}`, {
+      cause: error,
+    })
   }
 }
 

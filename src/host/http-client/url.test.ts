@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import { hostAndPort, parseUrl, requestTarget, resolveUrl, UrlError, urlText } from './url.ts'
+import { hostAndPort, parseUrl, requestTarget, resolveUrl, serializeUrl, UrlError } from './url.ts'
 
 test('host and path are preserved as written', () => {
   for (const [url, name, port, target] of [
@@ -23,7 +23,7 @@ test('host and path are preserved as written', () => {
     const parsed = parseUrl(url)
     assert.deepEqual([hostAndPort(parsed), requestTarget(parsed)], [{ name, port }, target], url)
   }
-  assert.equal(urlText(parseUrl('http://me:secret@a:1/b?c=d#e')), 'http://me:***@a:1/b?c=d')
+  assert.equal(serializeUrl(parseUrl('http://me:secret@a:1/b?c=d#e')), 'http://me:secret@a:1/b?c=d')
 })
 
 test("invalid URLs are rejected with Go's messages", () => {
@@ -63,7 +63,7 @@ test('resolves every form of relative reference', () => {
     ['/./g/../h', 'http://a/h'],
     ['https://x/y', 'https://x/y'],
   ] as const) {
-    assert.equal(urlText(resolveUrl(base, location)), expected, location)
+    assert.equal(serializeUrl(resolveUrl(base, location)), expected, location)
   }
 })
 

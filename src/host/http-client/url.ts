@@ -6,6 +6,7 @@
 import { domainToASCII } from 'node:url'
 import { quoteGo } from '../../base/go/quote.ts'
 import { bytesFromText, isAscii } from '../../base/text/text.ts'
+import { withoutUrlSecrets } from '../../base/text/url-secrets.ts'
 
 export interface HttpUrl {
   /** Lower case; "" for a relative reference. */
@@ -33,7 +34,8 @@ const SCHEME = /^([a-z][a-z\d+.-]*):/i
 /** @throws UrlError */
 export function parseUrl(text: string): HttpUrl {
   const [raw = ''] = text.split('#', 1)
-  const fail = (reason: string) => new UrlError(`parse ${quoteGo(raw)}: ${reason}`)
+  const fail = (reason: string) =>
+    new UrlError(`parse ${quoteGo(withoutUrlSecrets(text).split('#', 1)[0]!)}: ${reason}`)
   if (CONTROL.test(raw)) throw fail('net/url: invalid control character in URL')
   if (raw.startsWith(':')) throw fail('missing protocol scheme')
   const scheme = SCHEME.exec(raw)?.[1] ?? ''
@@ -55,6 +57,8 @@ export function parseUrl(text: string): HttpUrl {
   const host = authority.slice(at + 1)
   const problem =
     validateHost(host) ?? (at < 0 ? undefined : validateUserinfo(authority.slice(0, at))) ?? validateEscapes(path)
+  // The supposed port is the start of a password with an unescaped slash.
+  if (problem?.startsWith('invalid port') && at < 0 && text.includes('@')) throw fail('net/url: invalid userinfo')
   if (problem !== undefined) throw fail(problem)
   // Drop a trailing colon without a port.
   url.host = (host.includes('%') ? unescaped(host) : host).replace(/:$/, '')
@@ -133,22 +137,14 @@ export function authorizationOf({ user }: HttpUrl): string {
   return `Basic ${Buffer.from(both).toString('base64')}`
 }
 
-/** Formats the URL for display, with the password redacted. */
-export function urlText(url: HttpUrl): string {
-  return formatUrl(url, url.user?.password === undefined ? undefined : '***', url.host)
-}
-
 /** The inverse of `parseUrl`. */
-export function serializeUrl(url: HttpUrl): string {
-  return formatUrl(url, url.user?.password, url.host.replaceAll('%', '%25'))
-}
-
-function formatUrl({ scheme, user, path, query, opaque }: HttpUrl, password: string | undefined, host: string): string {
+export function serializeUrl({ scheme, user, host, path, query, opaque }: HttpUrl): string {
   const front = scheme === '' ? '' : `${scheme}:`
   const end = query === undefined ? '' : `?${query}`
   if (opaque !== '') return front + opaque + end
-  const secret = password === undefined ? '' : `:${password}`
-  const authority = scheme === '' && host === '' ? '' : `//${user === undefined ? '' : `${user.name}${secret}@`}${host}`
+  const secret = user?.password === undefined ? '' : `:${user.password}`
+  const userInfo = user === undefined ? '' : `${user.name}${secret}@`
+  const authority = scheme === '' && host === '' ? '' : `//${userInfo}${host.replaceAll('%', '%25')}`
   return front + authority + path + end
 }
 

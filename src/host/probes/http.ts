@@ -2,8 +2,9 @@
  * HTTP checks: 2xx is passing, 429 is warning, and anything else is critical. Each probe opens a new connection, since
  * a service that accepts none is not healthy. Source: Consul's agent/checks/check.go (CheckHTTP).
  */
+import { withoutSecret } from '../../base/logging/secrets.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { withoutPassword } from '../../base/text/without-password.ts'
+import { requestSecrets, withoutUrlSecrets } from '../../base/text/url-secrets.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { type ClientOptions, send } from '../http-client/client.ts'
 import { selectedProtocol } from '../http-client/negotiate.ts'
@@ -41,7 +42,8 @@ export async function probeHttp(
   try {
     const { status, reason } = await send({ method, url, headers: headersOf(probe.headers), body }, options)
     const health = status >= 200 && status <= 299 ? 'passing' : status === 429 ? 'warning' : 'critical'
-    return { status: health, output: `HTTP ${method} ${withoutPassword(url)}: ${reason} Output: ${output.text()}` }
+    const text = requestSecrets(url, probe.headers).reduce(withoutSecret, output.text())
+    return { status: health, output: `HTTP ${method} ${withoutUrlSecrets(url)}: ${reason} Output: ${text}` }
   } catch (error) {
     return { status: 'critical', output: messageOf(error) }
   }

@@ -6,7 +6,7 @@ import { isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import type { AllowedNetworks } from '../../base/net/allowed-networks.ts'
 import type { Millis } from '../../base/text/units.ts'
-import { withoutPassword } from '../../base/text/without-password.ts'
+import { withoutUrlSecrets } from '../../base/text/url-secrets.ts'
 import type { ProbeResult, ProbeTls } from '../../model/catalog/check-settings.ts'
 import { type DialTarget, dialAddresses, LOOPBACK, resolveHost } from '../net/dial.ts'
 import { type InputBudget, LimitedInput } from '../net/limited-input.ts'
@@ -78,7 +78,7 @@ export class Restriction {
       return {
         status: 'critical',
         refused: true,
-        output: `Refused to check ${withoutPassword(target)}: ${this.#refusal}`,
+        output: `Refused to check ${withoutUrlSecrets(target)}: ${this.#refusal}`,
       }
     }
     if (this.#excess === undefined || result.status === 'passing' || result.output.endsWith(this.#excess)) return result

@@ -8,6 +8,7 @@ import { stat } from 'node:fs/promises'
 import { isNotOnPath, systemErrorMessage } from '../../base/errno.ts'
 import { formatGoDuration } from '../../base/go/duration.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
+import { withoutArguments } from '../../base/text/without-password.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { isPath } from '../process/platform/commands.ts'
@@ -76,9 +77,11 @@ async function isEmpty(program: string): Promise<boolean> {
   )
 }
 
-function notStarted(program: string, error: unknown): ProbeResult {
+function notStarted(given: string, error: unknown): ProbeResult {
+  // A whole command line was given as the program. A path may have spaces too.
+  const program = /\s-|:\/\//.test(given) ? withoutArguments(given) : given
   const { code } = errorFields(error)
-  const output = isNotOnPath(program, code)
+  const output = isNotOnPath(given, code)
     ? `exec: "${program}": executable file not found in $PATH`
     : `fork/exec ${program}: ${systemErrorMessage(error)}`
   return { status: 'critical', output, final: true }

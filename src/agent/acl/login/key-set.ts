@@ -1,7 +1,7 @@
 /** Fetches and caches a JSON Web Key Set (RFC 7517). */
 import type { Log } from '../../../base/logging/log.ts'
 import type { Millis } from '../../../base/text/units.ts'
-import { withoutPassword } from '../../../base/text/without-password.ts'
+import { withoutUrlSecrets } from '../../../base/text/url-secrets.ts'
 import type { Host, OutboundRequest, OutboundResponse } from '../../../host/host.ts'
 import { threadScheduler } from '../../../host/scheduler.ts'
 import { settledWithin } from '../../../host/sleep.ts'
@@ -93,7 +93,7 @@ export function remoteKeySet(deps: KeySetDeps, url: string, ca: string): KeySet 
       .catch((error: Error) => {
         lastError = error
         // Logins with the cached keys succeed, so nothing else would show that a withdrawn key stays valid.
-        const fields = { url: withoutPassword(url), error: error.message }
+        const fields = { url: withoutUrlSecrets(url), error: error.message }
         if (keys.length > 0) log.error('failed to refresh the keys of an auth method: using the cached keys', fields)
         expiresAt = Math.max(expiresAt, now() + ERROR_BACKOFF_MS)
       })

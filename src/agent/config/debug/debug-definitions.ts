@@ -4,13 +4,14 @@
  */
 
 import { formatGoDuration } from '../../../base/go/duration.ts'
+import { withoutUrlSecrets } from '../../../base/text/url-secrets.ts'
 import { type CheckSettings, checkSettings } from '../../../model/catalog/check-settings.ts'
 import { SERVICE_SETTINGS } from '../../../model/catalog/service.ts'
 import { omit } from '../../../model/field-tables.ts'
 import { type Field, type FieldTable, type Values, zeroOf } from '../../../model/fields.ts'
 import type { CheckDefinition, ServiceDefinition } from '../../../serve/http/decode/definitions.ts'
 import type { ConfiguredCheck } from '../definitions/definitions.ts'
-import { HIDDEN, isSecret, redactValue } from '../input/secrets.ts'
+import { HIDDEN, isSecret, redactAll, redactCommand, redactValue } from '../input/secrets.ts'
 
 type DebugFields = Record<string, unknown>
 
@@ -31,8 +32,10 @@ export function debugCheck(check: ConfiguredCheck): DebugFields {
 function runFields(run: CheckSettings): DebugFields {
   return {
     ...debugFields(checkSettings.fields, run),
-    HTTP: redactValue(run.HTTP),
-    Header: redactValue(run.Header ?? {}),
+    HTTP: withoutUrlSecrets(run.HTTP),
+    Header: redactAll(run.Header ?? {}),
+    Body: redactAll(run.Body),
+    ScriptArgs: redactCommand(run.ScriptArgs ?? []),
   }
 }
 

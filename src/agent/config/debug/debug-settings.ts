@@ -7,8 +7,9 @@
 import { formatGoDuration } from '../../../base/go/duration.ts'
 import { trimBoth } from '../../../base/text/trim.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
+import { withoutUrlPath, withoutUrlSecrets } from '../../../base/text/url-secrets.ts'
 import { makeReader, type Reader } from '../input/reader.ts'
-import { HIDDEN, redactAddress, redactValue } from '../input/secrets.ts'
+import { HIDDEN, redactAddress, redactAll, redactValue, redactWatch } from '../input/secrets.ts'
 import { settingAt } from '../input/settings.ts'
 import type { RuntimeConfig } from '../runtime.ts'
 import { BUILD_DATE } from '../version.ts'
@@ -29,6 +30,7 @@ export function rawSettings(config: RuntimeConfig): DebugFields {
 }
 
 const text = (read: Reader, key: string) => read.string(key) ?? ''
+const url = (read: Reader, key: string) => withoutUrlSecrets(text(read, key))
 const flag = (read: Reader, key: string, otherwise = false) => read.boolean(key) ?? otherwise
 const time = (read: Reader, key: string) => formatGoDuration(read.duration(key))
 const ms = (milliseconds: number) => formatGoDuration(milliseconds * NANOS_PER_MS)
@@ -78,7 +80,7 @@ function clusterSettings(config: RuntimeConfig, read: Reader): DebugFields {
       Logger: null,
     },
     Cloud: {
-      AuthURL: text(read, 'cloud.auth_url'),
+      AuthURL: url(read, 'cloud.auth_url'),
       ClientID: text(read, 'cloud.client_id'),
       ClientSecret: HIDDEN,
       Hostname: text(read, 'cloud.hostname'),
@@ -130,7 +132,7 @@ function clusterSettings(config: RuntimeConfig, read: Reader): DebugFields {
     RequestLimitsWriteRate: debugRate(requestLimits.writeRate),
     SegmentName: text(read, 'segment'),
     UseStreamingBackend: flag(read, 'use_streaming_backend', true),
-    Watches: redactValue(config.watches),
+    Watches: redactWatch(config.watches),
     XDSUpdateRateLimit: read.integer('xds.update_max_per_second'),
   }
 }
@@ -177,13 +179,13 @@ function autoConfig({ settings }: RuntimeConfig, read: Reader): DebugFields {
           ClockSkewLeeway: read.duration(at('authorization.static.clock_skew_leeway')),
           ExpirationLeeway: read.duration(at('authorization.static.expiration_leeway')),
           JWKSCACert: text(read, at('authorization.static.jwks_ca_cert')),
-          JWKSURL: text(read, at('authorization.static.jwks_url')),
+          JWKSURL: url(read, at('authorization.static.jwks_url')),
           JWTSupportedAlgs: given('jwt_supported_algs'),
           JWTValidationPubKeys: given('jwt_validation_pub_keys'),
           ListClaimMappings: given('list_claim_mappings'),
           NotBeforeLeeway: read.duration(at('authorization.static.not_before_leeway')),
           OIDCDiscoveryCACert: text(read, at('authorization.static.oidc_discovery_ca_cert')),
-          OIDCDiscoveryURL: text(read, at('authorization.static.oidc_discovery_url')),
+          OIDCDiscoveryURL: url(read, at('authorization.static.oidc_discovery_url')),
         },
         Description: '',
         DisplayName: '',
@@ -252,7 +254,6 @@ function tlsSettings(config: RuntimeConfig, read: Reader): DebugFields {
 
 const CIRCONUS = {
   CirconusAPIApp: 'api_app',
-  CirconusAPIURL: 'api_url',
   CirconusBrokerID: 'broker_id',
   CirconusBrokerSelectTag: 'broker_select_tag',
   CirconusCheckDisplayName: 'check_display_name',
@@ -262,7 +263,6 @@ const CIRCONUS = {
   CirconusCheckSearchTag: 'check_search_tag',
   CirconusCheckTags: 'check_tags',
   CirconusSubmissionInterval: 'submission_interval',
-  CirconusSubmissionURL: 'submission_url',
 }
 
 function telemetry({ telemetry: sent }: RuntimeConfig, read: Reader): DebugFields {
@@ -273,6 +273,8 @@ function telemetry({ telemetry: sent }: RuntimeConfig, read: Reader): DebugField
       Object.entries(CIRCONUS).map(([name, key]) => [name, text(read, `telemetry.circonus_${key}`)]),
     ),
     CirconusAPIToken: HIDDEN,
+    CirconusAPIURL: url(read, 'telemetry.circonus_api_url'),
+    CirconusSubmissionURL: withoutUrlPath(text(read, 'telemetry.circonus_submission_url')),
     Disable: false,
     DisableHostname: flag(read, 'telemetry.disable_hostname'),
     DogstatsdAddr: sent.dogstatsdAddress,
@@ -299,16 +301,16 @@ function ui({ settings, ui }: RuntimeConfig, read: Reader): DebugFields {
   const path = trimBoth(text(read, 'ui_config.content_path'), '/')
   return {
     ContentPath: path === '' ? '/ui/' : `/${path}/`,
-    DashboardURLTemplates: read.map('ui_config.dashboard_url_templates'),
+    DashboardURLTemplates: redactValue(read.map('ui_config.dashboard_url_templates')),
     Dir: text(read, 'ui_config.dir'),
     Enabled: flag(read, 'ui_config.enabled'),
     HCPEnabled: false,
     MetricsProvider: text(read, 'ui_config.metrics_provider'),
     MetricsProviderFiles: read.list('ui_config.metrics_provider_files'),
-    MetricsProviderOptionsJSON: text(read, 'ui_config.metrics_provider_options_json'),
+    MetricsProviderOptionsJSON: redactAll(text(read, 'ui_config.metrics_provider_options_json')),
     MetricsProxy: {
       AddHeaders: headers.map(({ name = '' }) => ({ Name: name, Value: HIDDEN })),
-      BaseURL: text(read, 'ui_config.metrics_proxy.base_url'),
+      BaseURL: url(read, 'ui_config.metrics_proxy.base_url'),
       PathAllowlist: ui.metrics.proxy.paths,
     },
   }

@@ -3,18 +3,18 @@
  * Consul's agent/config/runtime.go (Sanitized), which does not redact passwords.
  */
 import { quoteGo } from '../../../base/go/quote.ts'
-import { HIDDEN, passwordsIn, withoutPassword } from '../../../base/text/without-password.ts'
+import { SECRET_NAME, withoutScheme, withoutUrlPath, withoutUrlSecrets } from '../../../base/text/url-secrets.ts'
+import { HIDDEN, passwordsIn, withoutArguments, withoutPassword } from '../../../base/text/without-password.ts'
 import { commandOf, isDiscovery, isExec, parseArguments } from '../blocks/auto-join.ts'
 import type { Setting } from './settings.ts'
 
 export { HIDDEN } from '../../../base/text/without-password.ts'
 
-const SECRET = /key|token|secret|password|passwd|credential|authorization|cookie/i
 /** Names that match the pattern but are not secrets. */
 const NOT_SECRET = new Set(['TokenLocality', 'IntroTokenFile'])
 
 export function isSecret(name: string): boolean {
-  return SECRET.test(name) && !NOT_SECRET.has(name)
+  return SECRET_NAME.test(name) && !NOT_SECRET.has(name)
 }
 
 /**
@@ -22,7 +22,7 @@ export function isSecret(name: string): boolean {
  * address is logged above all when it is malformed.
  */
 const SETTING = new RegExp(
-  String.raw`(?<![\w.-])(?=[\w.-]*?(?:${SECRET.source}))([\w.-]+"?)\s*=\s*("(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?|(?:\\.|[^\s\\])*)`,
+  String.raw`(?<![\w.-])(?=[\w.-]*?(?:${SECRET_NAME.source}))([\w.-]+"?)\s*=\s*("(?:[^"\\]|\\.)*"?|'(?:[^'\\]|\\.)*'?|(?:\\.|[^\s\\])*)`,
   'gis',
 )
 /** Also matches the words without a key that follow: they are the rest of a value that lacks its quotes. */
@@ -45,14 +45,56 @@ export function redactAddress(address: string): string {
   return withoutPassword(pairs.join(' '))
 }
 
-/** Redacts, at any depth, the strings whose name looks like a secret. */
+/**
+ * Values in which a secret can have any name: the login of a Vault auth method, the headers that a config entry adds,
+ * the arguments of an Envoy extension, and raw Envoy configuration.
+ */
+const OPAQUE = /^(?:params|add|set|arguments|envoy_\w+_(?:json|tpl))$/i
+const URL_IN_TEXT = /:\/\/\S+/g
+
+/** Redacts, at any depth, the strings whose name looks like a secret, and the credentials in URLs. */
 export function redactValue(value: unknown, name = ''): unknown {
+  if (OPAQUE.test(name)) return redactAll(value)
   if (Array.isArray(value)) return value.map((each) => redactValue(each, name))
   if (typeof value === 'object' && value !== null) {
     return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, redactValue(inner, key)]))
   }
   if (typeof value !== 'string') return value
-  return isSecret(name) ? HIDDEN : withoutPassword(value)
+  return isSecret(name) ? HIDDEN : value.replace(URL_IN_TEXT, (url) => `:${withoutUrlSecrets(url.slice(1))}`)
+}
+
+/** Redacts every string that is not empty, and keeps the names. */
+export function redactAll(value: unknown): unknown {
+  if (typeof value === 'string') return value && HIDDEN
+  if (typeof value !== 'object' || value === null) return value
+  if (Array.isArray(value)) return value.map(redactAll)
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, redactAll(inner)]))
+}
+
+/** Keeps only the program of a command, which is a list of words or one line. */
+export function redactCommand(command: unknown): unknown {
+  if (typeof command === 'string') return withoutArguments(command)
+  if (!Array.isArray(command)) return redactAll(command)
+  return command.map((word, at) => (at === 0 ? redactCommand(word) : HIDDEN))
+}
+
+/** The keys of a watch, and of its HTTP handler, that say only what is watched and how. */
+const PUBLIC_IN_WATCH = new Set([
+  ...['type', 'datacenter', 'prefix', 'service', 'service_id', 'tag', 'state', 'name', 'filter'],
+  ...['handler_type', 'method', 'timeout'],
+])
+
+/** A watch is free-form, so a key that is unknown or misspelled is redacted too. */
+export function redactWatch(value: unknown): unknown {
+  if (Array.isArray(value)) return value.map(redactWatch)
+  if (typeof value !== 'object' || value === null) return redactAll(value)
+  const shown = (key: string, inner: unknown) => {
+    if (key === 'http_handler_config') return redactWatch(inner)
+    if (key === 'args' || key === 'handler') return redactCommand(inner)
+    if (key === 'path' && typeof inner === 'string') return withoutUrlPath(inner)
+    return PUBLIC_IN_WATCH.has(key) ? inner : redactAll(inner)
+  }
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, shown(key, inner)]))
 }
 
 /** Names that are definitely secrets. `isSecret` is broader and has false positives. */
@@ -90,10 +132,6 @@ function settingsIn(text: string): [key: string, value: string][] {
 
 function settingsMatching(text: string): [key: string, value: string][] {
   return [...text.matchAll(SETTING)].map(([, key = '', value = '']) => [key, value.replace(/^(["'])(.*)\1$/, '$2')])
-}
-
-function withoutScheme(authorization: string): string {
-  return authorization.replace(/^(?:bearer|basic) +/i, '')
 }
 
 const LIKE_A_SECRET = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|(?<![a-z0-9+/])[a-z0-9+/]{22,}={1,2}/gi

@@ -141,10 +141,10 @@ async function serverReport(
   }
 }
 
-/** Leaves out the definitions of services and checks, which may be many. */
+/** Leaves out the definitions of services, checks and config entries, which may be many and hold 64-bit numbers. */
 function settingsOf(self: Record<string, unknown>): AgentReport['Self'] {
   const { Config = {}, DebugConfig = {}, Stats = {} } = self as Partial<AgentReport['Self']>
-  const { Services: _services, Checks: _checks, ...settings } = DebugConfig
+  const { Services: _services, Checks: _checks, ConfigEntryBootstrap: _entries, ...settings } = DebugConfig
   return { Config, DebugConfig: settings, Stats }
 }
 

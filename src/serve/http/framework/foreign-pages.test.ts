@@ -97,7 +97,7 @@ test('a public name on loopback is refused to a browser, however its page disgui
     { 'user-agent': 'Mozilla/5.0 (Windows NT; Windows NT 10.0; en-US) WindowsPowerShell/5.1.19041.1682' },
     { 'user-agent': 'python-requests/2.32.3', 'accept-encoding': 'gzip, deflate' },
     { ...BROWSER, 'sec-fetch-site': 'same-origin', referer: 'https://evil.example:8500/ui/' },
-  ])
+  ] as Headers[])
     assert.equal(await verdict({ ...headers, host }), 'served', JSON.stringify(headers))
   for (const from of ['::1', '::ffff:127.0.0.1', '127.0.1.1'])
     assert.equal(await verdict(REBOUND, 'GET', undefined, from), 'host', from)

@@ -3,7 +3,9 @@
  * pprof`, Grafana and `consul debug` can read them. Authorization follows agent/http.go, handlePProf. Go profiles that
  * Node lacks return 501 with a reason.
  */
+
 import { messageOf } from '../../../../base/message-of.ts'
+import { HIDDEN } from '../../../../base/text/without-password.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse, ProfileRequest, Profiler } from '../../../../host/host.ts'
 import { ConsulError } from '../../../../model/errors.ts'
@@ -47,7 +49,7 @@ export async function profiler(exchange: Exchange): Promise<HttpResponse> {
   if (name === '') return index(source)
   if (name === 'cmdline') {
     const { secrets } = exchange.backend.log
-    return noSniff(plain(200, source.commandLine().map(secrets.redact).join('\0')))
+    return noSniff(plain(200, source.commandLine().map(withoutSettings).map(secrets.redact).join('\0')))
   }
   if (!isKind(name)) return failed(404, 'Unknown profile')
   const { params } = exchange
@@ -137,4 +139,9 @@ ${unavailable.join('\n')}
     headers: ['Content-Type', 'text/html; charset=utf-8', 'Vary', 'Accept-Encoding'],
     body,
   })
+}
+
+/** `-hcl` can set anything, and only some secrets are recognized by their value. */
+function withoutSettings(word: string, at: number, words: readonly string[]): string {
+  return /^--?hcl$/.test(words[at - 1] ?? '') ? HIDDEN : word.replace(/^(--?hcl=).*/s, `$1${HIDDEN}`)
 }

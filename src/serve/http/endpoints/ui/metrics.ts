@@ -5,6 +5,7 @@
 
 import { utf8AsLatin1 } from '../../../../base/text/text.ts'
 import type { Millis } from '../../../../base/text/units.ts'
+import { withoutUrlSecrets } from '../../../../base/text/url-secrets.ts'
 import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { HttpError } from '../../framework/errors.ts'
@@ -56,11 +57,12 @@ export async function uiMetricsProxy(exchange: Exchange): Promise<HttpResponse> 
     bodyBytesMax: BODY_BYTES_MAX,
     signal: controller.signal,
   }
-  log.debug('proxying request', { to: target.url })
+  const to = withoutUrlSecrets(target.url)
+  log.debug('proxying request', { to })
   try {
     return await relay(relayRequest)
   } catch (error) {
-    log.error('request to the metrics backend failed', { to: target.url, error: (error as Error).message })
+    log.error('request to the metrics backend failed', { to, error: (error as Error).message })
     throw new HttpError(502, 'The request to the metrics backend failed; see the agent log for the cause')
   }
 }
