@@ -40,7 +40,11 @@ const SUBJECTS = (
     ['network', 'Joining', /^(retry_|start_join|rejoin_)/],
     ['network', 'Gossip', /^(gossip_|serf_|reconnect_|advertise_reconnect|disable_coordinates)/],
     ['interfaces', 'DNS', /^(dns_config\.|domain|alt_domain|recursors|proconsul\.(instance_selection|last_known))/],
-    ['interfaces', 'HTTP API', /^(http_config\.|\w+_query_time|discovery_max|disable_http|disable_kv|enable_debug)/],
+    [
+      'interfaces',
+      'HTTP API',
+      /^(http_config\.|proconsul\.allowed_http|\w+_query_time|discovery_max|disable_http|disable_kv|enable_debug)/,
+    ],
     ['interfaces', 'Cache and streaming', /^(cache\.|use_streaming|rpc\.)/],
     ['interfaces', 'Web UI', /^ui_config\./],
     ['security', 'ACLs', /^acl\./],

@@ -6,14 +6,15 @@ import { HIDDEN } from './without-password.ts'
 export const SECRET_NAME = /key|token|secret|password|passwd|credential|authorization|cookie/i
 const SECRET_PARAMETER = /auth|pass|pwd|sig|jwt|code|pin/i
 /** A switch, a word or an amount, as in `standbyok=true`, `mode=ready` and `lag=10MB`. Any other value may be a key. */
-const PLAIN_VALUE = /^(?:[a-z]{0,10}|\d{1,4}[a-zA-Z]{0,2})$/
+const PLAIN_VALUE = /^(?:.{0,5}|[a-z]{6,10}|\d{1,4}[a-zA-Z]{0,2})$/
 const SWITCH = /^(?:true|false|\d{0,3})$/
-const PLAIN_FLAG = /^[a-z_-]{0,16}$/
+const PLAIN_FLAG = /^(?:.{0,5}|[a-z_-]{6,16})$/
 /** A shorter value under a harmless name may well be an ordinary word of other text, so it counts only with its name. */
 const KEY_CHARS_MIN = 16
 /** Each is a search through a response. */
 const REQUEST_SECRETS_MAX = 32
-/** With such a password, the user is the secret. */
+/** A user of this length with such a password is a key. */
+const USER_KEY_CHARS_MIN = 6
 const PLACEHOLDER_PASSWORD = /^(?:x?|x-oauth-basic)$/i
 
 /** The scheme, the user info, the host with its port, the path, the query and the fragment. */
@@ -38,7 +39,7 @@ function partsOf(url: string): UrlParts {
 }
 
 /**
- * Hides the password, a user without one, and every parameter that may be a key.
+ * Hides the password, a key in place of the user, and every parameter that may be a key.
  * @param password what stands for the password
  */
 export function withoutUrlSecrets(url: string, password = HIDDEN): string {
@@ -71,7 +72,8 @@ function redact(url: string, password: string, found: (secret: string) => void):
   }
   function user(info: string): string {
     const [name, secret = ''] = cut(info, ':')
-    return PLACEHOLDER_PASSWORD.test(secret) ? hide(name) : `${name}:${hide(secret, password)}`
+    if (PLACEHOLDER_PASSWORD.test(secret) && name.length >= USER_KEY_CHARS_MIN) return hide(name)
+    return secret === '' ? info : `${name}:${hide(secret, password)}`
   }
   function parameter(text: string): string {
     const [name, value] = cut(text, '=')

@@ -37,7 +37,8 @@ export class Request extends ClientEvents implements HttpRequest {
 
   header(name: string): string | undefined {
     const headers = this.#headers
-    for (let i = 0; i < headers.length; i += 2) if (isNamed(headers[i]!, name)) return headers[i + 1]
+    for (let i = 0; i < headers.length; i += 2)
+      if (headers[i]!.length === name.length && isNamed(headers[i]!, name)) return headers[i + 1]
     return undefined
   }
 

@@ -59,8 +59,9 @@ export const latestFirst = (a: AclDenial, b: AclDenial): number => Date.parse(b.
  */
 function isOwn({ denials }: DenialsDeps, reader: Authorizer, { accessor, group, operation }: DenialRow): boolean {
   if (reader.accessor !== accessor || accessor === ANONYMOUS_TOKEN_ID) return false
-  if (group !== 'agent' && (group !== 'token' || operation.startsWith('RPC '))) return false
-  return tokenOfAuthorizer(reader)?.SecretID !== denials?.tokens?.defaultToken()
+  if (group === 'tokenless' || group === 'dns' || (group === 'token' && operation.startsWith('RPC '))) return false
+  const secret = tokenOfAuthorizer(reader)?.SecretID
+  return secret === undefined || secret !== denials?.tokens?.defaultToken()
 }
 
 const showsCaller = (deps: DenialsDeps, reader: Authorizer, row: DenialRow) =>

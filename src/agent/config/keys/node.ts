@@ -89,11 +89,11 @@ export const NODE_KEYS = [
   }),
   stringList(
     'proconsul.vault_credential_dirs',
-    "Directories whose files a CA configuration set over HTTP may send to any Vault. Any entry also gives it the server's AWS identity.",
+    "Directories whose files a CA update over HTTP may send to any Vault. Any entry also gives it the server's AWS identity.",
   ),
   stringList(
     'proconsul.allowed_http_hosts',
-    'Public host names under which a [browser](security.md#web-pages) may use the API on loopback without a token. `.example.com` matches all below it.',
+    'Public names under which a [browser](security.md#web-pages) may use the API on loopback. `.example.com` is a whole domain.',
   ),
   string('proconsul.otlp_endpoint', 'URL of an OpenTelemetry collector that receives metrics over OTLP/HTTP.'),
   string('proconsul.state_engine', 'Selected the state store of earlier versions. The state is always in memory.', {
