@@ -244,7 +244,8 @@ async function openCredentials(
   options: StartOptions,
 ) {
   const tls = await openTls(config, makeHandshakeLog(host), () => host.now())
-  const tokens = await openTokens(config.acl, disk, host.log, carryOver)
+  const isIncomplete = config.autoConfig.client?.by === 'auto_config'
+  const tokens = disposables.adopt(await openTokens(config.acl, { disk, host, carryOver, isIncomplete }), stopPart)
   const signer = disposables.adopt(host.certSigner?.() ?? makeCertSigner(), stopPart)
   const expiry = watchExpiry(host, host.log, config.telemetry.certificate)
   disposables.defer(expiry.stop)

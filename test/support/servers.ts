@@ -174,7 +174,7 @@ function makeMember(
           return disposables.disposeAsync()
         })
       const held = disposables.adopt(await host.disk(disk ? dataDir : ''), close)
-      const tokens = await openTokens(config.acl, held, host.log)
+      const tokens = await openTokens(config.acl, { disk: held, host })
       const tls = await openTls(config)
       const carryOver = new CarryOver()
       const identity = () => ({ nodeId: id, given: undefined })

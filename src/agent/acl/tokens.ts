@@ -1,32 +1,44 @@
 /**
- * The agent's own tokens, by kind. They come from the configuration or are set at runtime, which takes precedence. With
- * token persistence, runtime tokens are saved in the data directory, in Consul's format.
+ * The agent's own tokens, by kind. They come from the configuration or are set at runtime, which takes precedence.
+ * `acl.enable_token_persistence` decides for how long: if it is unset, until the configured token changes; if true, for
+ * good; if false, until the next reload or stop.
  */
 import type { CarryOver } from '../../base/carry-over.ts'
-import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { Disk } from '../../host/host.ts'
+import type { Millis } from '../../base/text/units.ts'
+import type { Cancel, Disk, Host } from '../../host/host.ts'
 import { type AclConfig, TOKEN_KINDS, type TokenKind } from '../config/blocks/acl.ts'
+import { digestOf, formatTokenFile, parseTokenFile, type StoredToken, TOKEN_FILE } from './token-file.ts'
 
-const FILE = 'acl-tokens.json'
-/** The key of the recovery token in files written by Consul before 1.11. */
-const LEGACY_RECOVERY_KEY = 'agent_master'
+const SAVE_RETRY_MS: Millis = 5000
+const NO_TOKENS = formatTokenFile([])
 
 export interface AgentTokens {
   /** "" if the token is not set. */
   get(kind: TokenKind): string
   /** The token for the agent's internal operations. */
   forAgent(): string
-  /** @throws Error if the token cannot be persisted; it still applies until the agent exits */
+  /**
+   * An empty secret lasts only until the next reload or stop, and so leads back to the configured token.
+   * @throws Error if persistence is explicitly enabled, and fails; the token still applies until the agent exits
+   */
   set(kind: TokenKind, secret: string): Promise<void>
   /** Sets the token that applies while none is configured or set. */
   setFallback(kind: TokenKind, secret: string): void
-  /** Applies a reloaded configuration. Tokens set at runtime survive only if they are persisted. */
+  /** Applies a reloaded configuration. */
   configure(acl: AclConfig): Promise<void>
   /** Like `configure`, for the settings from auto-config. The tokens of the previous program survive too. */
   completeConfig(acl: AclConfig): Promise<void>
   /** Subscribes to token changes. */
   onChange(run: (kind: TokenKind) => void): void
+}
+
+export interface TokensDeps {
+  disk: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile'>
+  host: Pick<Host, 'log' | 'now' | 'wake'>
+  carryOver?: CarryOver | undefined
+  /** Whether `completeConfig` follows. Until then, it is not known which configured tokens have changed. */
+  isIncomplete?: boolean
 }
 
 /** A token that was set at runtime, on its way through a restart in place. */
@@ -37,38 +49,110 @@ interface CarriedToken {
   configured: string
 }
 
-export async function openTokens(
-  acl: AclConfig,
-  disk: Pick<Disk, 'readFile' | 'writeFile'>,
-  log: Log,
-  carryOver?: CarryOver,
-): Promise<AgentTokens> {
+export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<AgentTokens & { stop(): void }> {
+  const { disk, host, carryOver } = deps
+  const { log } = host
   let configured = acl
+  let overrides = new Map<TokenKind, string>()
+  const fallbacks = new Map<TokenKind, string>()
   const listeners: ((kind: TokenKind) => void)[] = []
+  const get = (kind: TokenKind) => (overrides.get(kind) ?? configured.tokens[kind]) || (fallbacks.get(kind) ?? '')
   let carried = carryOver?.keep('agent-tokens', (): CarriedToken[] =>
     Array.from(overrides, ([kind, secret]) => ({ kind, secret, configured: configured.tokens[kind] })),
   )
-  let overrides: Map<TokenKind, string> = await loadOverrides(acl)
-  const fallbacks = new Map<TokenKind, string>()
-  const get = (kind: TokenKind) => (overrides.get(kind) ?? configured.tokens[kind]) || (fallbacks.get(kind) ?? '')
+  /** The file's content. One without digests counts as empty. Undefined after a failed write. */
+  let saved: string | undefined = NO_TOKENS
+  /** The file's tokens, until the configuration is complete. After that, memory has them. */
+  let unclaimed: StoredToken[] | undefined
+  let cancelRetry: Cancel | undefined
+  let isStopped = false
 
-  async function loadOverrides({ tokenPersistence, tokens }: AclConfig): Promise<Map<TokenKind, string>> {
-    const found = new Map<TokenKind, string>(tokenPersistence ? await readPersisted(disk, log) : [])
-    for (const kind of found.keys()) {
-      if (tokens[kind] === '') continue
+  async function readStored({ tokenPersistence }: AclConfig): Promise<StoredToken[]> {
+    const unreadable = (error: unknown) => void log.warn('unable to load persisted tokens', { error: messageOf(error) })
+    const reading = disk.readFile(TOKEN_FILE)
+    const bytes = await (tokenPersistence ? reading : reading.catch(unreadable))
+    try {
+      const stored = bytes === undefined ? [] : parseTokenFile(Buffer.from(bytes).toString())
+      if (stored.some(({ replaces }) => replaces !== undefined)) saved = formatTokenFile(stored)
+      return stored
+    } catch (error) {
+      unreadable(error)
+      return []
+    }
+  }
+
+  /** The tokens that were set at runtime and are not empty. */
+  const inMemory = (): StoredToken[] =>
+    TOKEN_KINDS.flatMap((kind) => {
+      const secret = overrides.get(kind)
+      return secret ? { kind, secret, replaces: digestOf(configured.tokens[kind]) } : []
+    })
+
+  function stillValid(candidates: StoredToken[], { tokens }: AclConfig): StoredToken[] {
+    return candidates.filter(({ kind, replaces }) => {
+      if (replaces === digestOf(tokens[kind])) return true
+      if (replaces !== undefined && unclaimed === undefined)
+        log.info(`"${kind}" token changed in the configuration, dropping the one that was set over HTTP`)
+      return false
+    })
+  }
+
+  async function apply(fresh: AclConfig, isComplete: boolean, stored = unclaimed): Promise<void> {
+    const { tokenPersistence, tokens } = fresh
+    unclaimed = isComplete ? undefined : stored
+    const kept = tokenPersistence
+      ? await readStored(fresh)
+      : stillValid(tokenPersistence === false ? [] : (stored ?? inMemory()), fresh)
+    const found = new Map(kept.map(({ kind, secret }) => [kind, secret]))
+    for (const [kind, secret] of found) {
+      if (tokens[kind] === '' || tokens[kind] === secret) continue
       log.warn(`"${kind}" token present in both the configuration and persisted token store, using the persisted token`)
     }
     for (const token of carried ?? []) if (tokens[token.kind] === token.configured) found.set(token.kind, token.secret)
     for (const secret of found.values()) log.secrets.hide(secret)
-    return found
-  }
-
-  async function configure(fresh: AclConfig): Promise<void> {
-    const found = await loadOverrides(fresh)
     update(() => {
       configured = fresh
       overrides = found
     })
+    if (isComplete) await saveOrRetry()
+  }
+
+  /** Writes the file as Consul does under `acl.enable_token_persistence = true`. */
+  async function saveForGood(): Promise<void> {
+    const tokens = inMemory().map(({ kind, secret }) => ({ kind, secret }))
+    await disk.writeFile(TOKEN_FILE, Buffer.from(formatTokenFile(tokens)))
+    saved = NO_TOKENS
+  }
+
+  /** Leaves a file without digests alone, until there is a token to keep. */
+  async function save(): Promise<void> {
+    const { tokenPersistence } = configured
+    const text = formatTokenFile(tokenPersistence === undefined ? inMemory() : [])
+    if (text === saved) return
+    if (tokenPersistence) return saveForGood()
+    saved = text
+    await (text === NO_TOKENS ? disk.removeFile(TOKEN_FILE) : disk.writeFile(TOKEN_FILE, Buffer.from(text)))
+  }
+
+  /** A full or read-only disk must not fail a request or a reload that has taken effect. */
+  async function saveOrRetry(isRetry = false): Promise<void> {
+    cancelRetry?.()
+    try {
+      await save()
+      if (isRetry) log.info('saved the tokens that were set over HTTP')
+    } catch (error) {
+      saved = undefined
+      if (!isRetry) {
+        log.error(
+          'failed to save the tokens that were set over HTTP, will retry; a stop before then loses the change',
+          {
+            error: messageOf(error),
+          },
+        )
+      }
+      cancelRetry?.()
+      if (!isStopped) cancelRetry = host.wake(host.now() + SAVE_RETRY_MS, () => void saveOrRetry(true))
+    }
   }
 
   /** Runs the update and notifies the listeners of each token that it changed. */
@@ -80,16 +164,15 @@ export async function openTokens(
     })
   }
 
+  await apply(acl, !deps.isIncomplete, acl.tokenPersistence ? [] : await readStored(acl))
   return {
     get,
     forAgent: () => get('agent') || get('default'),
-    async set(kind, secret) {
+    set(kind, secret) {
       log.secrets.hide(secret)
       carried = carried?.filter((token) => token.kind !== kind)
       update(() => overrides.set(kind, secret))
-      if (!configured.tokenPersistence) return
-      const all = Object.fromEntries([...overrides].filter(([, value]) => value !== ''))
-      await disk.writeFile(FILE, Buffer.from(JSON.stringify(all)))
+      return configured.tokenPersistence ? saveForGood() : saveOrRetry()
     },
     setFallback(kind, secret) {
       log.secrets.hide(secret)
@@ -97,25 +180,13 @@ export async function openTokens(
     },
     configure(reloaded) {
       carried = undefined
-      return configure(reloaded)
+      return apply(reloaded, true)
     },
-    completeConfig: configure,
+    completeConfig: (complete) => apply(complete, true),
     onChange: (run) => listeners.push(run),
-  }
-}
-
-async function readPersisted(disk: Pick<Disk, 'readFile'>, log: Log): Promise<[TokenKind, string][]> {
-  const bytes = await disk.readFile(FILE)
-  if (bytes === undefined) return []
-  try {
-    const all = JSON.parse(Buffer.from(bytes).toString()) as Record<string, unknown>
-    const persisted: Record<string, unknown> = { agent_recovery: all[LEGACY_RECOVERY_KEY], ...all }
-    return TOKEN_KINDS.flatMap((kind) => {
-      const secret: unknown = persisted[kind]
-      return typeof secret === 'string' && secret !== '' ? [[kind, secret] as [TokenKind, string]] : []
-    })
-  } catch (error) {
-    log.warn('unable to load persisted tokens', { error: messageOf(error) })
-    return []
+    stop() {
+      isStopped = true
+      cancelRetry?.()
+    },
   }
 }

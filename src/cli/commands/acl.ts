@@ -43,7 +43,7 @@ const AGENT_TOKENS: Readonly<Record<string, AgentTokenKind>> = {
 
 const setAgentToken = command({
   usage: 'consul acl set-agent-token [options] TYPE TOKEN',
-  about: `Sets one of the agent's own ACL tokens. The token survives a restart only if acl.enable_token_persistence is enabled. TOKEN may be a literal, @FILE, or - for standard input. The types are:
+  about: `Sets one of the agent's own ACL tokens. The token survives reloads and restarts until the configured token of its type changes, unless acl.enable_token_persistence says otherwise. An empty token and a reload lead back to the configured one. TOKEN may be a literal, @FILE, or - for standard input. The types are:
 
     default      for requests without a token, and as the fallback for the agent token
     agent        for the agent's internal operations, instead of the default token

@@ -42,7 +42,6 @@ export interface AgentSelf {
     RetryJoinWAN?: string[] | null
     ACLsEnabled?: boolean
     ACLResolverSettings?: { ACLDefaultPolicy: string }
-    ACLTokens?: { EnablePersistence?: boolean }
     EnableRemoteScriptChecks?: boolean
     AllowWriteHTTPFrom?: string[] | null
     DisableRemoteExec?: boolean

@@ -247,7 +247,7 @@ function warningsFor(subject: Subject): Obstacles {
     ...risksOf(subject),
     subject.config.forgetsTokens &&
       ownAgent(subject) !== undefined &&
-      'without acl.enable_token_persistence, tokens from "consul acl set-agent-token" are lost, as in any restart. If you have set any, put them into the configuration first',
+      'without acl.enable_token_persistence, tokens from "consul acl set-agent-token" are lost, since Consul has them only in memory. If you have set any, put them into the configuration first',
     oldDir.user.uid !== launch.owner?.uid &&
       `the data in ${oldDir.path} belongs to user ${oldDir.user.uid}, and its copy will belong to the service's user`,
     oldDir.device !== newDir.device &&

@@ -36,8 +36,8 @@ export interface AclConfig {
   envoyOverridesUnrestricted?: boolean
   /** Servers in secondary datacenters replicate the primary's tokens. */
   tokenReplication: boolean
-  /** Tokens set over HTTP persist across restarts. */
-  tokenPersistence: boolean
+  /** If unset, a token that is set over HTTP persists until the configured one changes. */
+  tokenPersistence?: boolean
   /** Secret ID of the initial management token; "" for none. */
   initialManagement: string
   /** Secret IDs; "" if not set. */
@@ -58,6 +58,7 @@ export function buildAcl(read: Reader, problems: string[]): AclConfig {
   const intentionPolicy = read.string('default_intention_policy') ?? ''
   if (!['', 'allow', 'deny'].includes(intentionPolicy))
     problems.push(`default_intention_policy must be "allow" or "deny", not "${intentionPolicy}"`)
+  const tokenPersistence = read.boolean('acl.enable_token_persistence')
   const secret = (kind: string) => read.string(`acl.tokens.${kind}`) ?? ''
   return {
     enabled,
@@ -70,7 +71,7 @@ export function buildAcl(read: Reader, problems: string[]): AclConfig {
     keyListPolicy: read.isEnabled('acl.enable_key_list_policy'),
     ...(!read.isEnabled('proconsul.envoy_overrides_need_mesh_write') && { envoyOverridesUnrestricted: true }),
     tokenReplication: read.isEnabled('acl.enable_token_replication'),
-    tokenPersistence: read.isEnabled('acl.enable_token_persistence'),
+    ...(tokenPersistence !== undefined && { tokenPersistence }),
     initialManagement: secret('initial_management'),
     tokens: Object.fromEntries(TOKEN_KINDS.map((kind) => [kind, secret(kind)])) as Record<TokenKind, string>,
   }

@@ -38,8 +38,8 @@ export const ACL_KEYS = [
   boolean('acl.enable_key_list_policy', 'Requires `list` access for recursive KV reads and key listings.'),
   boolean(
     'acl.enable_token_persistence',
-    'Persists agent tokens that are set over HTTP, so that they survive reloads and restarts.',
-    { reload: 'acl' },
+    'Agent tokens set over HTTP: `true` keeps them even if the configured ones change; with `false`, a reload or stop drops them.',
+    { defaultText: 'kept until the configured token changes', reload: 'acl' },
   ),
   boolean('acl.msp_disable_bootstrap', 'Disables ACL bootstrapping for managed service providers.', {
     inactive: 'enterprise',

@@ -170,7 +170,8 @@ export function settingsOf(config: Sparse): Record<string, unknown> {
       down_policy: ACL.DownPolicy,
       default_policy: ACL.DefaultPolicy,
       enable_key_list_policy: ACL.EnableKeyListPolicy,
-      enable_token_persistence: ACL.EnableTokenPersistence,
+      // Servers send false whatever their own setting, so it is no operator's choice.
+      enable_token_persistence: ACL.EnableTokenPersistence || undefined,
       tokens: tokens && {
         initial_management: tokens.InitialManagement,
         agent_recovery: tokens.AgentRecovery,

@@ -166,9 +166,7 @@ export const overriddenSettings: Check = function* (facts) {
       ...NOT_APPLIED,
       Severity: 'info',
       Summary: `${name} ignores the ${listOf(report.Configuration.Overridden)} of its configuration files.`,
-      Evidence: [
-        'a token that was set over HTTP takes precedence, with acl.enable_token_persistence also after a restart',
-      ],
+      Evidence: ['a token that was set over HTTP takes precedence'],
       Remedy: 'If the files are right, set their token with "consul acl set-agent-token".',
     }
   }

@@ -38,18 +38,10 @@ function overrideOf({ report }: Examined, { Source }: TokenState): string[] {
 }
 
 /** The commands go to the examined agent, so a server's token is set by running this command there. */
-function remedyOf(
-  facts: Facts,
-  agent: Examined,
-  kind: string,
-  Commands: string[],
-): Pick<Finding, 'Remedy' | 'Commands'> {
+function remedyOf(facts: Facts, agent: Examined, Commands: string[]): Pick<Finding, 'Remedy' | 'Commands'> {
   if (agent.name !== facts.agents[0]?.name)
     return { Remedy: `Run this command on ${agent.name}, where it prints the commands that set a new token.` }
-  const persistence = agent.DebugConfig.ACLTokens?.EnablePersistence
-    ? ''
-    : ` To keep it after a restart, set acl.enable_token_persistence first, or put it in acl.tokens.${kind}.`
-  return { Remedy: `Give the agent a new token.${persistence}`, Commands }
+  return { Remedy: 'Give the agent a new token.', Commands }
 }
 
 export const agentTokens: Check = function* (facts) {
@@ -77,7 +69,7 @@ export const agentTokens: Check = function* (facts) {
       Check: 'agent-token',
       Summary: `${name} cannot update its own node in the catalog, because its agent token ${problem}.`,
       Evidence: [...evidenceOf(token), ...overrideOf(agent, token)],
-      ...remedyOf(facts, agent, 'agent', [newTokenCommand('agent', flags)]),
+      ...remedyOf(facts, agent, [newTokenCommand('agent', flags)]),
       Manual: AGENT_TOKENS,
     }
   }
@@ -101,7 +93,7 @@ export const dnsTokens: Check = function* (facts) {
       Check: 'dns-token',
       Summary: `${name} ${isUnused ? 'would resolve' : 'resolves'} no names in DNS, because its DNS token ${problem}.`,
       Evidence: [...evidenceOf(token), ...overrideOf(agent, token)],
-      ...remedyOf(facts, agent, 'dns', dnsTokenCommands({ hasTemplatedPolicies })),
+      ...remedyOf(facts, agent, dnsTokenCommands({ hasTemplatedPolicies })),
       Manual: AGENT_TOKENS,
     }
   }
@@ -132,7 +124,7 @@ export const serviceTokens: Check = function* (facts) {
       ]
       const remedy = isInUse
         ? { Remedy: 'Add the services to that token.', Commands: [extend.join(' ')] }
-        : remedyOf(facts, agent, kind, [newTokenCommand(kind, flags.join(' '))])
+        : remedyOf(facts, agent, [newTokenCommand(kind, flags.join(' '))])
       yield {
         ...base,
         Summary: summary(listOf(names), sharing[0]!.Token),

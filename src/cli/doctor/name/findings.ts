@@ -115,10 +115,10 @@ const countInAnswer = ({ Groups }: DnsExplanation) =>
 function tokenRemedy(support: DnsTokenSupport): Pick<Finding, 'Remedy' | 'Commands' | 'Manual'> {
   const caveat =
     support.hasDnsToken === false
-      ? ' It replaces the default token, which also serves HTTP requests without a token.'
+      ? ' It replaces the default token, which also serves HTTP requests without a token. Consul keeps it after a restart only with acl.enable_token_persistence.'
       : ''
   return {
-    Remedy: `Give the agent a token for DNS that may read all services and nodes.${caveat} To keep it after a restart, set acl.enable_token_persistence.`,
+    Remedy: `Give the agent a token for DNS that may read all services and nodes.${caveat}`,
     Commands: dnsTokenCommands(support),
     Manual: 'reference/dns.md#acl-token',
   }
