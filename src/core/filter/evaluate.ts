@@ -57,10 +57,9 @@ function compileMatch(match: Match, fields: Fields, patterns: FilterPatterns): C
   }
   const leaf = leafTest(match, field)
   const pattern = isPattern(match) ? { parts: patterns.add(match.value!), negated: operator !== 'Matches' } : undefined
-  const parent = path.at(-2)
   const ifMissing = resultIfMissing(operator)
-  const absent: Predicate =
-    pattern && parent?.kind === 'map' && parent.strictPatterns ? (_, run) => leaf('', run) : () => ifMissing
+  // A pattern is tried on "". In Consul, both `matches` and `not matches` are true, whatever the pattern.
+  const absent: Predicate = pattern ? (_, run) => leaf('', run) : () => ifMissing
   return { test: compilePath({ kind: 'struct', fields }, selector, 0, absent, leaf), pattern }
 }
 
@@ -125,7 +124,7 @@ function isPrimitive({ kind }: Field): boolean {
   return kind === 'text' || kind === 'int' || kind === 'bool'
 }
 
-/** The operator's result for a missing map key. As in Consul, both `matches` and `not matches` are true. */
+/** The result for a missing map key, of an operator without a pattern. */
 function resultIfMissing(operator: Operator): boolean {
   return operator !== 'Equal' && operator !== 'In' && operator !== 'Is Not Empty'
 }

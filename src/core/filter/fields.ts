@@ -16,11 +16,8 @@ export type Field =
   | { kind: 'int' }
   | { kind: 'bool' }
   | { kind: 'list'; of: Field }
-  /**
-   * A map, in which a selector may name any key. With `strictPatterns`, `matches` treats a missing key as "" instead of
-   * returning true.
-   */
-  | { kind: 'map'; of: Field; strictPatterns?: true }
+  /** A map, in which a selector may name any key. */
+  | { kind: 'map'; of: Field }
   /** An omitted struct has the zero values of its fields, unless it is a `pointer`. */
   | { kind: 'struct'; fields: Fields; pointer?: true }
 

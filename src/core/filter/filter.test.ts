@@ -73,7 +73,10 @@ suite('filters', () => {
     'env in Meta',
     'nope not in Meta',
     'Meta.nope != x',
-    'Meta.nope matches "anything"',
+    'Meta.nope not matches "^prod"',
+    'Meta.nope matches "^(prod)?$"',
+    'Meta.empty matches "^$"',
+    'x not in Meta.nope',
     'Meta.empty == ""',
     'Addresses.lan.Port == 1',
     'Addresses.wan.Port != 1',
@@ -93,6 +96,11 @@ suite('filters', () => {
   })
 
   const FALSE = [
+    'Meta.nope matches "^prod"',
+    'Meta.nope matches "."',
+    'Meta.nope not matches "^$"',
+    'Meta.empty matches "^prod"',
+    '"" in Meta.nope',
     'Name == web',
     'not Name == "web-1"',
     'Port == 1 or Native == false',

@@ -37,9 +37,7 @@ export interface IamEntity {
 
 const text = { kind: 'text' } as const
 const CLAIMS: Fields = {
-  // With `strictPatterns`, a missing claim is matched as "". In Consul, `value.team matches "^admin$"` is true for a
-  // JWT without that claim, which would grant a token.
-  value: { kind: 'map', of: text, strictPatterns: true },
+  value: { kind: 'map', of: text },
   list: { kind: 'map', of: { kind: 'list', of: text } },
 }
 const SERVICE_ACCOUNT: Fields = {
@@ -50,7 +48,7 @@ const IAM_ENTITY: Fields = {
   entity_id: text,
   account_id: text,
   entity_path: text,
-  entity_tags: { kind: 'map', of: text, strictPatterns: true },
+  entity_tags: { kind: 'map', of: text },
 }
 
 /** A mapped claim that the JWT lacks is absent for selectors, and empty in bind names. */
