@@ -43,9 +43,10 @@ const statOf = (fd: number) => attempt(() => fstatSync(fd, { bigint: true }))
 
 function queueFile(fd: 1 | 2, log: Log, losses: OutputLosses): QueuedFile {
   const path = attempt(() => readlinkSync(`/proc/self/fd/${fd}`)) ?? `standard ${fd === 1 ? 'output' : 'error'}`
-  const write = async (lines: Uint8Array[]) => void (await writeLines(fd, lines))
+  const file = { fd, isTorn: false }
+  const write = async (lines: Uint8Array[]) => void (await writeLines(file, lines))
   const queue = new LineQueue<Uint8Array>({ path, log, write, ...losses })
-  queue.writeAtExit(() => fd)
+  queue.writeAtExit(() => file)
   return { write: (line) => queue.write(line), ...queuedOutput(queue, losses.resumed) }
 }
 

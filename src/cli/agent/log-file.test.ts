@@ -181,6 +181,29 @@ suite('log file', () => {
     assert.match(readdirSync(other).sort().join(' '), /^real-\d+\.log real\.log$/)
   })
 
+  test('ends a line that a full disk has cut off, also after a restart', {
+    skip: process.platform !== 'linux',
+  }, async () => {
+    const folder = mkdtempSync(join(root, 'x-'))
+    // A limit on the file's size acts as the full disk.
+    const program = `
+      import { spawnSync } from 'node:child_process'
+      const { openLogFile } = await import(${JSON.stringify(import.meta.resolve('./log-file.ts'))})
+      const limit = (bytes) => spawnSync('prlimit', ['--pid=' + process.pid, '--fsize=' + bytes + ':'])
+      const options = { rotateBytes: 0, rotateMs: 0, maxFiles: 0, clock: Date.now, log: { warn() {} } }
+      const file = await openLogFile({ path: process.argv[1], ...options })
+      for (const [bytes, line] of [[3, 'first'], [3, 'lost'], [14, 'second'], [14, 'third']]) {
+        limit(bytes)
+        file.write(line)
+        await file.flush(10_000)
+      }`
+    const { stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program, join(folder, 'a.log')])
+    const { file, texts } = await open('a.log', {}, folder)
+    file.write('restarted')
+    await file.close()
+    assert.deepEqual(texts(), [['a.log', 'fir\nsecond\nthi\nrestarted\n']], String(stderr))
+  })
+
   test('has the last lines before an uncaught exception', () => {
     const path = join(root, 'crash.log')
     const program = `

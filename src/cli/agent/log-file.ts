@@ -9,8 +9,15 @@ import { type FileHandle, open } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { codeOf, openError } from '../../base/errno.ts'
 import type { Log } from '../../base/logging/log.ts'
-import { FLUSH_MS, LineQueue, type QueuedOutput, queuedOutput, writeLines } from '../../host/disk/line-queue.ts'
-import { pruneRotated, regularFileAt, rotatedNames, rotationWarnings } from '../../host/disk/log-path.ts'
+import {
+  FLUSH_MS,
+  type LineFile,
+  LineQueue,
+  type QueuedOutput,
+  queuedOutput,
+  writeLines,
+} from '../../host/disk/line-queue.ts'
+import { endsMidLine, pruneRotated, regularFileAt, rotatedNames, rotationWarnings } from '../../host/disk/log-path.ts'
 import { endsWithSeparator, rename } from '../../host/process/platform/files.ts'
 
 export interface LogFileOptions {
@@ -37,7 +44,7 @@ export interface LogFile extends QueuedOutput {
   close(): Promise<void>
 }
 
-interface ActiveFile {
+interface ActiveFile extends LineFile {
   handle: FileHandle
   /** The path after following links; undefined if the file must not be rotated. */
   target: string | undefined
@@ -98,13 +105,13 @@ export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
       let room = rotateBytes > file.bytes ? rotateBytes - file.bytes : Number.POSITIVE_INFINITY
       const start = from
       while (from < lines.length && room > 0) room -= lines[from++]!.length
-      file.bytes += await writeLines(file.handle.fd, lines.slice(start, from), writeFailed)
+      file.bytes += await writeLines(file, lines.slice(start, from), writeFailed)
     }
   }
 
   const resumed = (lines: number) => log.warn('dropped log lines while the disk was too slow', { path: active, lines })
   const queue = new LineQueue<Uint8Array>({ path: dirname(active), log, write, dropped, resumed })
-  const cancelAtExit = queue.writeAtExit(() => file.handle.fd)
+  const cancelAtExit = queue.writeAtExit(() => file)
   return {
     write: (line) => queue.write(Buffer.from(`${line}\n`)),
     reopen() {
@@ -125,8 +132,9 @@ async function openActive(path: string, clock: () => number): Promise<ActiveFile
     const handle = await open(path, 'a', MODE)
     const { size, birthtimeMs } = await handle.stat()
     const target = await regularFileAt(path)
+    const isTorn = target !== undefined && (await endsMidLine(target, size))
     // An existing file keeps its age, so that agents that restart daily still rotate.
-    return { handle, target, since: size === 0 ? clock() : birthtimeMs || clock(), bytes: size }
+    return { handle, fd: handle.fd, isTorn, target, since: size === 0 ? clock() : birthtimeMs || clock(), bytes: size }
   } catch (error) {
     throw new Error(`Failed to setup logging: ${openError(error, path)}`, { cause: error })
   }

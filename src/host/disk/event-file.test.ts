@@ -11,6 +11,7 @@ import {
   rmSync,
   statSync,
   symlinkSync,
+  writeFileSync,
 } from 'node:fs'
 import { open as openFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -151,6 +152,36 @@ suite('an event file', () => {
       [`${path}.1`, `${path}.2`, path].map((each) => readFileSync(each, 'utf8')),
       ['one\n', 'two\n', 'three\n'],
     )
+  })
+
+  for (const rotateBytes of [0, 1000]) {
+    test(`stays in use if a reopen cannot create a file, with a limit of ${rotateBytes} bytes`, async () => {
+      const own = join(folder, `blocked-${rotateBytes}`)
+      const texts = (at: string) => readdirSync(at).map((name) => readFileSync(join(at, name), 'utf8'))
+      const file = await open(join(own, 'audit.json'), { rotateBytes })
+      await write(file, 'one')
+      // Unlike a read-only directory, this also stops root.
+      renameSync(own, `${own}.moved`)
+      writeFileSync(own, '')
+      await file.reopen()
+      await write(file, 'two')
+      assert.deepEqual([texts(`${own}.moved`), reports], [['one\ntwo\n'], []])
+      rmSync(`${own}.moved`, { recursive: true })
+      await write(file, 'lost')
+      rmSync(own)
+      await write(file, 'three')
+      await file.close()
+      assert.deepEqual([texts(own), reports.slice(1)], [['three\n'], ['1 lost']])
+    })
+  }
+
+  test('ends the partial line that a full disk has left before a restart', async () => {
+    const path = join(folder, 'torn.json')
+    writeFileSync(path, 'one\ntw')
+    const file = await open(path)
+    await write(file, 'three')
+    await file.close()
+    assert.equal(readFileSync(path, 'utf8'), 'one\ntw\nthree\n')
   })
 
   test('rotates by size and age, and prunes the oldest files', async () => {

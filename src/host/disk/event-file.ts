@@ -12,12 +12,13 @@ import type { Millis, WallMs } from '../../base/text/units.ts'
 import type { EventFile, EventFileOptions } from '../host.ts'
 import { makeFolders } from './folders.ts'
 import { FLUSH_MS, LineQueue } from './line-queue.ts'
-import { pruneRotated, regularFileAt, rotatedNames, rotationWarnings } from './log-path.ts'
+import { endsMidLine, pruneRotated, regularFileAt, rotatedNames, rotationWarnings } from './log-path.ts'
 
 /** How long closing waits for the disk. */
 const CLOSE_MS: Millis = 5_000
 /** Interval between checks of whether the file has been moved or deleted. */
 const MOVE_CHECK_MS = 1000
+const NEWLINE = 0x0a
 const FOLDER_MODE = 0o700
 /** A network file system may report a failed write only then. */
 const CLOSE_FAILED = 'failed to close an audit file, which may lack its last events'
@@ -27,6 +28,10 @@ interface OpenFile {
   path: string
   since: number
   bytes: number
+  /** It ends with a partial line. */
+  isTorn: boolean
+  /** The next line goes to another file, if one can be opened. */
+  isOutdated?: boolean
 }
 
 /**
@@ -46,13 +51,10 @@ class RotatingFile implements EventFile {
   readonly #rotates: boolean
   readonly #warn: ReturnType<typeof rotationWarnings>
   readonly #queue: LineQueue<string>
-  /** The file is closed after the next batch, and opened again by a later line. */
-  #mustClose = false
+  #afterBatch: 'reopen' | 'close' | undefined
   #isDropping = false
   #isFailing = false
   #lost = 0
-  /** The file ends with a partial line. */
-  #torn = false
   #checkedAt: WallMs
   #lastName = 0n
   #current: OpenFile | undefined
@@ -95,13 +97,13 @@ class RotatingFile implements EventFile {
   }
 
   async reopen(): Promise<void> {
-    this.#mustClose = true
+    this.#afterBatch ??= 'reopen'
     this.#queue.wake()
     await this.#queue.flush(FLUSH_MS)
   }
 
   async close(): Promise<void> {
-    this.#mustClose = true
+    this.#afterBatch = 'close'
     this.#queue.wake()
     const isWritten = await this.#queue.flush(CLOSE_MS)
     const { lines, lost } = this.#queue.take()
@@ -120,7 +122,8 @@ class RotatingFile implements EventFile {
     // Apply the mode regardless of the umask. That fails if another user has created the file, as logrotate may.
     if (this.#isRegular && found.size === 0)
       await file.chmod(mode).catch(this.#warn('failed to set the mode of the audit file'))
-    return { file, path: name, since: now, bytes: found.size }
+    const isTorn = found.isFile() && (await endsMidLine(name, found.size))
+    return { file, path: name, since: now, bytes: found.size, isTorn }
   }
 
   /** Returns a strictly increasing timestamp in nanoseconds. */
@@ -133,7 +136,6 @@ class RotatingFile implements EventFile {
   async #rotate(): Promise<void> {
     const last = this.#current
     this.#current = await this.#openNext()
-    this.#torn = false
     await last?.file.close().catch(this.#warn(CLOSE_FAILED))
     if (!this.#rotates) return
     const pruning = pruneRotated(this.#rotated, this.#options.maxFiles, this.#current.path)
@@ -142,10 +144,21 @@ class RotatingFile implements EventFile {
 
   /** Returns the file to write to, reopening or rotating it if needed. */
   async #currentFile(): Promise<OpenFile> {
-    if (this.#current === undefined || (await this.#wasMoved(this.#current))) await this.#rotate()
-    else if (this.#rotates && this.#isDueForRotation(this.#current))
+    const current = this.#current
+    if (current === undefined) await this.#rotate()
+    else if (current.isOutdated || (await this.#wasMoved(current))) await this.#replace(current)
+    else if (this.#rotates && this.#isDueForRotation(current))
       await this.#rotate().catch(this.#warn('failed to rotate the audit file, so it keeps growing'))
     return this.#current!
+  }
+
+  /** If no other file can be opened, this one stays in use. @throws Error if it has been deleted, too */
+  async #replace(current: OpenFile): Promise<void> {
+    current.isOutdated = true
+    await this.#rotate().catch(async (error: unknown) => {
+      if ((await current.file.stat()).nlink === 0) throw error
+      this.#warn('failed to reopen the audit file, so the open one stays in use')(error)
+    })
   }
 
   #isDueForRotation({ since, bytes }: OpenFile): boolean {
@@ -162,28 +175,30 @@ class RotatingFile implements EventFile {
   }
 
   async #writeBatch(lines: string[]): Promise<void> {
-    const closes = this.#mustClose
-    this.#mustClose = false
+    const afterBatch = this.#afterBatch
+    this.#afterBatch = undefined
     try {
       if (lines.length > 0) await this.#append(lines)
     } catch (error) {
       this.#isFailing = true
       this.#lose(lines.length, messageOf(error))
     }
-    if (!closes) return
     const last = this.#current
+    if (afterBatch === undefined || last === undefined) return
+    last.isOutdated = true
+    if (afterBatch === 'reopen') return
     this.#current = undefined
-    await last?.file.close().catch(this.#warn(CLOSE_FAILED))
+    await last.file.close().catch(this.#warn(CLOSE_FAILED))
   }
 
   async #append(lines: string[]): Promise<void> {
     const at = await this.#currentFile()
-    const bytes = Buffer.from(`${this.#torn ? '\n' : ''}${lines.join('\n')}\n`)
+    const bytes = Buffer.from(`${at.isTorn ? '\n' : ''}${lines.join('\n')}\n`)
     for (let done = 0; done < bytes.length; ) {
       const { bytesWritten } = await at.file.write(bytes, done)
       done += bytesWritten
       at.bytes += bytesWritten
-      this.#torn = done < bytes.length
+      at.isTorn = bytes[done - 1] !== NEWLINE
     }
     this.#isFailing = false
     if (!this.#isDropping) this.#recover()

@@ -101,12 +101,12 @@ export class LineQueue<Line extends string | Uint8Array> {
    * The exit waits for the pool.
    * @returns a function that cancels this
    */
-  writeAtExit(this: LineQueue<Uint8Array>, fd: () => number): () => void {
+  writeAtExit(this: LineQueue<Uint8Array>, file: () => LineFile): () => void {
     const onExit = () => {
       if (this.#waiting.length === 0) return
       // The event loop has ended, so the completion of the previous batch cannot be awaited.
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, BATCH_MS)
-      void writeLines(fd(), this.#waiting.splice(0))
+      void writeLines(file(), this.#waiting.splice(0))
     }
     process.on('exit', onExit)
     return () => void process.off('exit', onExit)
@@ -143,17 +143,31 @@ export function queuedOutput(queue: LineQueue<Uint8Array>, resumed: (lines: numb
   }
 }
 
+/** An open file of lines. */
+export interface LineFile {
+  fd: number
+  /** It ends with a partial line, which the next write ends first. */
+  isTorn: boolean
+}
+
+const NEWLINE = 0x0a
+
 /**
  * Writes at the descriptor's position. An error, such as a full disk, discards the rest and goes to `failed`.
  * @returns the number of bytes written
  */
-export function writeLines(fd: number, lines: readonly Uint8Array[], failed?: (error: Error) => void): Promise<number> {
-  const bytes = Buffer.concat(lines)
+export function writeLines(
+  file: LineFile,
+  lines: readonly Uint8Array[],
+  failed?: (error: Error) => void,
+): Promise<number> {
+  const bytes = Buffer.concat(file.isTorn && lines.length > 0 ? [Uint8Array.of(NEWLINE), ...lines] : lines)
   return new Promise((resolve) => {
     const next = (from: number, error?: Error): void => {
+      if (from > 0) file.isTorn = error !== undefined && bytes[from - 1] !== NEWLINE
       if (error !== undefined) failed?.(error)
       if (error !== undefined || from === bytes.length) resolve(from)
-      else write(fd, bytes, from, (error, written) => (error === null ? next(from + written) : next(from, error)))
+      else write(file.fd, bytes, from, (error, written) => (error === null ? next(from + written) : next(from, error)))
     }
     next(0)
   })

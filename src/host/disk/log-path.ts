@@ -1,8 +1,9 @@
 /** What the log file and the audit log need to know about their paths before they rotate. */
 
-import { lstat, readdir, readlink, realpath, unlink } from 'node:fs/promises'
+import { lstat, open, readdir, readlink, realpath, unlink } from 'node:fs/promises'
 import { basename, dirname, extname, join, resolve } from 'node:path'
 import { codeOf } from '../../base/errno.ts'
+import { ignoreError } from '../../base/ignore-error.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { LogThrottle } from '../../base/logging/throttle.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -30,6 +31,17 @@ export async function regularFileAt(path: string): Promise<string | undefined> {
     current = resolve(folder, await readlink(current))
   }
   return undefined
+}
+
+/**
+ * Whether a full disk or a crash has cut off the last line of a regular file. One that cannot be read counts as whole.
+ */
+export async function endsMidLine(path: string, size: number): Promise<boolean> {
+  const file = size === 0 ? undefined : await open(path, 'r').catch(() => undefined)
+  if (file === undefined) return false
+  const last = await file.read(Buffer.alloc(1), 0, 1, size - 1).catch(() => undefined)
+  await file.close().catch(ignoreError('it was only read'))
+  return last?.bytesRead === 1 && last.buffer.toString() !== '\n'
 }
 
 /** The names of a log's rotated files, which lie beside it: `consul-1600000000000000000.log`. */
