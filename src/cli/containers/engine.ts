@@ -30,6 +30,12 @@ export interface Listed {
   Status?: string
 }
 
+interface Info {
+  Name?: string
+  SecurityOptions?: string[] | null
+  OperatingSystem?: string
+}
+
 export interface EngineEvent {
   containerId: string
   action: string
@@ -38,8 +44,11 @@ export interface EngineEvent {
 }
 
 export interface Engine {
-  /** `hostname` is that of the engine's machine, also if this process runs in a container. */
-  identify(): Promise<{ product: 'docker' | 'podman'; hostname: string }>
+  /**
+   * `hostname` is that of the engine's machine, also if this process runs in a container. With `forwardsPorts`, a program
+   * accepts the connections to all published ports, instead of the kernel passing them on.
+   */
+  identify(): Promise<{ product: 'docker' | 'podman'; hostname: string; forwardsPorts?: true }>
   /** All containers, also stopped ones. */
   list(): Promise<Listed[]>
   /** @returns undefined if there is no such container */
@@ -91,8 +100,9 @@ export function openEngine(address: string, signal: AbortSignal): Engine {
         const product = response.headers['libpod-api-version'] === undefined ? 'docker' : 'podman'
         const isFiltered = response.statusCode === 403 || response.statusCode === 405
         if (isFiltered) response.resume()
-        const name = isFiltered ? undefined : (await jsonOf<{ Name?: string }>(response)).Name
-        return { product, hostname: name || hostname() }
+        const { Name, SecurityOptions, OperatingSystem } = isFiltered ? {} : await jsonOf<Info>(response)
+        const forwardsPorts = SecurityOptions?.includes('name=rootless') || OperatingSystem === 'Docker Desktop'
+        return { product, hostname: Name || hostname(), ...(forwardsPorts && { forwardsPorts }) }
       }),
     list: () =>
       request('/containers/json?all=1', async (response) => {

@@ -58,6 +58,7 @@ export function settingsOf(flags: SyncFlags, identity: Identity, nodeAddress: st
     internal: Boolean(flags.internal || flags.network),
     network: flags.network ?? '',
     readsEnvironment: flags.env ?? false,
+    forwardsPorts: identity.forwardsPorts ?? false,
     adopts: flags.adopt ?? false,
   }
 }

@@ -14,7 +14,7 @@ import type { Random } from '../../base/random.ts'
 import { bytesFromText, textFromBytes } from '../../base/text/text.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
-import { type CheckSettings, checkType } from '../../model/catalog/check-settings.ts'
+import { type CheckSettings, checkType, FORWARDED_META } from '../../model/catalog/check-settings.ts'
 import { type HealthCheck, NO_DEFINITION } from '../../model/catalog/health.ts'
 import { REAP_AFTER_MS_MIN } from '../../model/catalog/registration-defaults.ts'
 import { type Aliases, makeAliases } from './aliases.ts'
@@ -148,7 +148,7 @@ export class Checks {
       this.#ttlChecks.add(id)
       this.#expiries.set(now, id, entry.run.TTL / NANOS_PER_MS)
     }
-    this.probes.start(now, id, entry.run)
+    this.probes.start(now, id, entry.run, this.#state.service(entry.check.ServiceID)?.Meta?.[FORWARDED_META])
     const { AliasNode: node, AliasService: service } = entry.run
     if (type === 'alias') this.aliases.start(now, id, { node, service, token: entry.token })
     else this.aliases.stop(id)

@@ -66,11 +66,15 @@ export class Probes {
     this.#update = update
   }
 
-  /** Starts running a check if it is an interval check, replacing any previous schedule. */
-  start(now: Instant, id: string, run: CheckSettings): void {
+  /**
+   * Starts running a check if it is an interval check, replacing any previous schedule.
+   * @param forwarded its service's `FORWARDED_META`
+   */
+  start(now: Instant, id: string, run: CheckSettings, forwarded?: string): void {
     this.stop(id)
     const probe = probeOf(run, this.#outputMax(run))
     if (probe === undefined) return
+    if (forwarded && probe.kind === 'tcp') probe.forwarded = forwarded
     let interval = run.Interval / NANOS_PER_MS
     if (interval < INTERVAL_MS_MIN) {
       this.#context.log('warn', 'check has interval below minimum', { check: id, minimum_interval: '1s' })

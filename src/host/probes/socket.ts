@@ -14,13 +14,14 @@ import { type DialTarget, dialTcp, LOOPBACK, resolveHost } from '../net/dial.ts'
 import { untilAborted } from '../sleep.ts'
 import { dialTls } from '../tls/tls.ts'
 import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './errors.ts'
+import { leadsNowhere } from './forwarded-port.ts'
 import type { Restriction } from './restriction.ts'
 
 type TcpProbe = Probe & { kind: 'tcp' }
 type UdpProbe = Probe & { kind: 'udp' }
 
 export async function probeTcp(
-  { address, tls, timeout }: TcpProbe,
+  { address, tls, timeout, forwarded }: TcpProbe,
   signal: AbortSignal,
   restriction?: Restriction,
 ): Promise<ProbeResult> {
@@ -43,7 +44,9 @@ export async function probeTcp(
         ? dialTcp(target, timeout, controller.signal)
         : dialTls({ ...target, ...tls, protocol: '' }, timeout, controller.signal))
     const socket = await dialled
+    const isDead = forwarded !== undefined && tls === null && (await leadsNowhere(socket, forwarded, controller.signal))
     socket.destroy()
+    if (isDead) return critical(`TCP connect ${address}: closed at once, so nothing listens behind the forwarded port`)
     return { status: 'passing', output: `${tls === null ? 'TCP' : 'TCP+TLS'} connect ${address}: Success` }
   } catch (error) {
     const { syscall } = errorFields(error)

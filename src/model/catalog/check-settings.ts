@@ -89,7 +89,15 @@ export type Probe =
       outputMax: number
       networks?: AllowedNetworks
     }
-  | { kind: 'tcp'; address: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
+  /** `forwarded` is the value of `FORWARDED_META`. */
+  | {
+      kind: 'tcp'
+      address: string
+      tls: ProbeTls | null
+      timeout: Millis
+      networks?: AllowedNetworks
+      forwarded?: string
+    }
   | { kind: 'udp'; address: string; timeout: Millis; networks?: AllowedNetworks }
   /** `address` is an IP address or a host name. */
   | { kind: 'icmp'; address: string; timeout: Millis; networks: AllowedNetworks }
@@ -97,6 +105,13 @@ export type Probe =
   /** `target` is "host:port" or "unix:path", optionally followed by "/service" (grpc-target.ts). */
   | { kind: 'grpc'; target: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
   | { kind: 'h2ping'; address: string; tls: ProbeTls | null; timeout: Millis; networks?: AllowedNetworks }
+
+/**
+ * The metadata by which the sync of containers says that a program forwards an instance's port, and accepts connections
+ * although nothing listens behind it. Its value is `true`, or the address behind the forwarder if the agent may reach
+ * that. It is no field of the check, since Consul's agents would refuse one.
+ */
+export const FORWARDED_META = 'container-forwarded'
 
 export interface ProbeResult {
   status: CheckStatus

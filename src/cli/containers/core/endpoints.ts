@@ -1,4 +1,5 @@
 /** Decides at which address and port others reach each port of a container. */
+import { joinHostPort } from '../../../base/net/host-port.ts'
 import { type Binding, type Container, type ContainerPort, type Protocol, SWARM_LABEL } from './container.ts'
 import type { ServiceLabels } from './labels.ts'
 import { type Network, portsOf } from './networks.ts'
@@ -10,6 +11,8 @@ export interface Addressing {
   internal: boolean
   /** The network of that address, for containers that are on several. */
   network: string
+  /** Whether a program forwards all published ports, as under a rootless engine. */
+  forwardsPorts?: boolean
 }
 
 export interface Endpoint {
@@ -70,6 +73,22 @@ export function endpointsOf(
 }
 
 export const isSwarmTask = ({ labels }: Container): boolean => Object.hasOwn(labels, SWARM_LABEL)
+
+/** Only a rootless Podman has these networks, which shows even if a filtering proxy hides what the engine is. */
+const ROOTLESS_NETWORK = /^(pasta|slirp4netns)\b/
+
+/** @returns the value of `FORWARDED_META` for the endpoint; "" if the kernel passes its connections on */
+export function forwardingOf(
+  { kind, host, containerPort }: Endpoint,
+  owner: Container,
+  addressing: Addressing,
+): string {
+  if (kind !== 'published') return ''
+  if (addressing.forwardsPorts || ROOTLESS_NETWORK.test(owner.networkMode)) return 'true'
+  // Docker's proxy. The published port leads to one of several addresses, so only a single one can confirm a failure.
+  const [own, ...others] = Object.values(owner.addresses)
+  return isLoopback(host) && own !== undefined && others.length === 0 ? joinHostPort(own, containerPort) : ''
+}
 
 /** @returns the address and port, or why there is none */
 function publishedPlace({ port, bindings }: ContainerPort, owner: Container, hostAddress: string): Place | string {

@@ -3,7 +3,15 @@ import type { CheckDefinition } from '../../../api/endpoints/agent.ts'
 import { CONTAINER_PORTS_MAX, CONTAINER_TAG_CHARS_MAX } from '../../../base/limits/table.ts'
 import { type Container, NOMAD_LABEL, ONE_OFF_LABEL, type Protocol } from './container.ts'
 import { urlHoldsCredential } from './credentials.ts'
-import { type Addressing, type Endpoint, type Endpoints, endpointsOf, isSwarmTask, SWARM_HINT } from './endpoints.ts'
+import {
+  type Addressing,
+  type Endpoint,
+  type Endpoints,
+  endpointsOf,
+  forwardingOf,
+  isSwarmTask,
+  SWARM_HINT,
+} from './endpoints.ts'
 import {
   isKnownKey,
   isTrue,
@@ -34,6 +42,8 @@ export interface Instance {
   endpoint: Endpoint
   tags: string[]
   meta: Record<string, string>
+  /** The mark `forwarded` for its default TCP check. */
+  forwarded: string
   /** The check that the agent runs, if any. */
   probe(defaults: ProbeDefaults): CheckDefinition | undefined
 }
@@ -115,7 +125,8 @@ function instancesOf(container: Container, network: Network, labels: ServiceLabe
     const url = probe({ interval: '', failuresMax: 1, checksTcp: true })?.HTTP
     if (url !== undefined && urlHoldsCredential(url))
       notes.add("the path of its check holds a credential, which the check's output shows to all: use HEALTHCHECK")
-    return { id, name, endpoint, tags, meta: metaOf(own, notes), probe }
+    const forwarded = isTrue(own, 'check_tcp') ? '' : forwardingOf(endpoint, network.owner, naming)
+    return { id, name, endpoint, tags, meta: metaOf(own, notes), forwarded, probe }
   })
   return { instances, notes: [...notes] }
 }

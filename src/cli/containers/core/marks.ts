@@ -22,12 +22,24 @@ export interface Marks {
   adopted: string
   /** The cause, `paused` or `health`, that would have made a passing instance critical when it was adopted. */
   tolerated: string
+  /** For the agent: see `FORWARDED_META`. Never set together with `adopted`, so there are at most 8 marks. */
+  forwarded: string
 }
 
 /** The instance has the probe that another program gave it, or none. */
 export const KEPT_PROBE = 'kept'
 
-const KEYS: readonly (keyof Marks)[] = ['owner', 'id', 'port', 'started', 'boot', 'probe', 'adopted', 'tolerated']
+const KEYS: readonly (keyof Marks)[] = [
+  'owner',
+  'id',
+  'port',
+  'started',
+  'boot',
+  'probe',
+  'adopted',
+  'tolerated',
+  'forwarded',
+]
 
 export function metaOfMarks(marks: Marks): Record<string, string> {
   return Object.fromEntries(KEYS.filter((key) => marks[key] !== '').map((key) => [META_PREFIX + key, marks[key]]))
@@ -45,6 +57,7 @@ export function marksOf({ Meta }: Pick<NodeService, 'Meta'>): Marks {
     probe: mark('probe'),
     adopted: mark('adopted'),
     tolerated: mark('tolerated'),
+    forwarded: mark('forwarded'),
   }
 }
 

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../../test/support/fast-check.ts'
+import { FORWARDED_META } from '../../../model/catalog/check-settings.ts'
 import type { Container } from './container.ts'
 import { aContainer, LATER, ModelAgent, published, STARTED } from './model.testing.ts'
 import { NEW_CONTAINER_MS } from './plan.ts'
@@ -218,3 +219,22 @@ function checkEqual(agent: ModelAgent, containers: Container[], usual: Container
     if (state === 'running' && (health === 'none' || health === 'healthy')) assert.ok(passing.has(`h:${name}:80`))
   }
 }
+
+test('the default TCP check of a forwarded port is marked for the agent', () => {
+  const markOf = (container: Container, settings = {}) => {
+    const [step] = new ModelAgent().plan([container], settings).changes[0]!.steps
+    return step?.kind === 'register' && step.service.Meta?.[FORWARDED_META]
+  }
+  const rootless = { forwardsPorts: true }
+  const web = aContainer('a', WEB, { addresses: { bridge: '172.17.0.2' } })
+  assert.equal(markOf(web, rootless), 'true')
+  assert.equal(markOf({ ...web, networkMode: 'pasta' }), 'true')
+  assert.equal(markOf(web, { hostAddress: '127.0.0.1' }), '172.17.0.2:80')
+  assert.equal(markOf(web), undefined)
+  assert.equal(markOf(web, { ...rootless, internal: true }), undefined)
+  for (const [label, value] of [
+    ['SERVICE_CHECK_TCP', 'true'],
+    ['SERVICE_CHECK_HTTP', '/'],
+  ] as const)
+    assert.equal(markOf(aContainer('a', { ...WEB, [label]: value }), rootless), undefined)
+})

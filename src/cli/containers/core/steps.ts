@@ -80,6 +80,7 @@ export function stepsForRunning(
     probe: keepsProbe ? KEPT_PROBE : probe === undefined ? '' : digest(JSON.stringify(probe)),
     adopted: isAdopted ? 'true' : '',
     tolerated: isTolerated ? cause : '',
+    forwarded: probe?.TCP === undefined ? '' : instance.forwarded,
   }
   const service: ServiceDefinition = {
     ID: id,
