@@ -148,3 +148,48 @@ suite('permissions', () => {
     }
   })
 })
+
+suite('other spellings of a name', () => {
+  const allowedOf = (rules: string, resource: Resource, access: Access, names: string, policy?: DefaultPolicy) =>
+    names
+      .split(' ')
+      .filter((name) => authorizerFor(rules, policy).allowed(resource, access, name))
+      .join(' ')
+
+  for (const resource of ['service', 'node', 'session', 'query'] as const) {
+    test(`an exception for a ${resource} covers them`, () => {
+      const all = `${resource}_prefix "" { policy = "write" }\n`
+      const names = 'vault Vault VAULT vault2 Vault2 Web'
+      for (const spelling of ['vault', 'vAulT']) {
+        const rule = (block: string, level: Level) => `${block} "${spelling}" { policy = "${level}" }`
+        for (const access of ['read', 'write'] as const) {
+          assert.equal(allowedOf(all + rule(resource, 'deny'), resource, access, names), 'vault2 Vault2 Web')
+          assert.equal(allowedOf(rule(resource, 'deny'), resource, access, names, 'allow'), 'vault2 Vault2 Web')
+          assert.equal(allowedOf(all + rule(`${resource}_prefix`, 'deny'), resource, access, names), 'Web')
+        }
+        assert.equal(allowedOf(all + rule(resource, 'read'), resource, 'write', names), 'vault2 Vault2 Web')
+        assert.equal(allowedOf(all + rule(resource, 'read'), resource, 'read', names), names)
+      }
+    })
+  }
+
+  test('so does one for intentions, but none for keys or events', () => {
+    const rules = 'service "db" { policy = "write" intentions = "read" }\nkey "db" { policy = "deny" }'
+    assert.equal(allowedOf(rules, 'intention', 'write', 'db DB web', 'allow'), 'web')
+    assert.equal(allowedOf(rules, 'key', 'write', 'db DB', 'allow'), 'DB')
+    assert.equal(allowedOf('event "db" { policy = "deny" }', 'event', 'write', 'db DB', 'allow'), 'DB')
+  })
+
+  test('a grant covers only its own spelling, and holds there', () => {
+    for (const block of ['service', 'service_prefix'])
+      for (const other of ['', 'service "web" { policy = "deny" }', 'service_prefix "w" { policy = "deny" }']) {
+        const rules = `${block} "Web" { policy = "write" }\n${other}`
+        assert.equal(allowedOf(rules, 'service', 'write', 'web Web WEB'), 'Web', rules)
+      }
+  })
+
+  test('an exception from an exception covers them too', () => {
+    const rules = 'service_prefix "db" { policy = "deny" }\nservice "db-Test" { policy = "write" }'
+    assert.equal(allowedOf(rules, 'service', 'write', 'DB-main DB-test db-test', 'allow'), 'DB-test')
+  })
+})

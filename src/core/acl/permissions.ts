@@ -1,9 +1,10 @@
 /**
  * Evaluates a set of ACL rules. An exact match takes precedence over prefixes, and a longer prefix over a shorter one.
  * Among rules for the same name, deny beats write, and write beats read. If no rule matches, the datacenter's default
- * policy decides.
+ * policy decides. Where names are looked up without regard to case, a restriction also covers their other spellings.
  */
 import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
+import { fold } from '../../base/text/text.ts'
 import type { Access, Authorizer, Resource } from './authorizer.ts'
 import { RESOURCES } from './authorizer.ts'
 import type { Level, Rule } from './rules.ts'
@@ -18,6 +19,9 @@ const LINEAR_SCAN_MAX = 16
 /** The work of indexing one rule. */
 const RULE_UNITS = 0.5
 
+/** The resources whose names are looked up without regard to case. Sessions are scoped by the names of nodes. */
+export const CASE_INSENSITIVE: ReadonlySet<Resource> = new Set(['service', 'intention', 'node', 'session', 'query'])
+
 /** The rules of one resource, indexed by name. */
 class RuleIndex<R extends Rule> {
   readonly exact = new Map<string, R>()
@@ -27,14 +31,30 @@ class RuleIndex<R extends Rule> {
   /** Distinct prefix lengths, longest first, if there are many prefixes. */
   #lengths: number[] = []
   readonly #allRulesGrant = { read: true, write: true }
+  /** Whether a rule that names something restricts this access, and so concerns other spellings. */
+  readonly #restricts = { read: false, write: false }
+  /** The rules whose names have capitals, under their names in lower case. */
+  #capitalized: RuleIndex<Rule & { original: R }> | undefined
 
   add(rule: R): void {
+    this.#keep(rule)
+    if (rule.name === '' || !CASE_INSENSITIVE.has(rule.resource)) return
+    this.#restricts.read ||= rule.level === 'deny'
+    this.#restricts.write ||= rule.level !== 'write'
+    const name = fold(rule.name)
+    if (name === rule.name) return
+    this.#capitalized ??= new RuleIndex()
+    this.#capitalized.#keep({ ...rule, name, original: rule })
+  }
+
+  #keep(rule: R): void {
     const rules = rule.prefix ? this.prefixes : this.exact
     const other = rules.get(rule.name)
     if (other === undefined || RANK[rule.level] > RANK[other.level]) rules.set(rule.name, rule)
   }
 
   seal(): void {
+    this.#capitalized?.seal()
     for (const rules of [this.exact, this.prefixes]) {
       for (const { level } of rules.values()) {
         this.#allRulesGrant.read &&= grants(level, 'read')
@@ -51,6 +71,22 @@ class RuleIndex<R extends Rule> {
 
   of(name: string): R | undefined {
     return (this.exact.size === 0 ? undefined : this.exact.get(name)) ?? this.ofPrefix(name)
+  }
+
+  /**
+   * Like `of`, but a rule for another spelling decides if it refuses the access and names more of the name. So a broad
+   * grant does not cover `Vault` if `vault` is denied, while a grant for `Vault` itself does.
+   */
+  deciding(name: string, access: Access): R | undefined {
+    const own = this.of(name)
+    if (!this.#restricts[access === 'read' ? 'read' : 'write']) return own
+    if (own !== undefined && (own.name.length === name.length || !grants(own.level, access))) return own
+    const folded = fold(name)
+    const lower = folded === name ? own : this.of(folded)
+    const capitalized = this.#capitalized?.of(folded)
+    const other = capitalized && (lower === undefined || precedes(capitalized, lower)) ? capitalized.original : lower
+    const isNarrower = other !== undefined && other.name.length > (own?.name.length ?? 0)
+    return isNarrower && !grants(other.level, access) ? other : own
   }
 
   ofPrefix(name: string): R | undefined {
@@ -72,6 +108,12 @@ class RuleIndex<R extends Rule> {
   grantsAll(access: 'read' | 'write', byDefault: boolean): boolean {
     return this.#allRulesGrant[access] && (byDefault || this.prefixes.has(''))
   }
+}
+
+/** Of two rules that match one name. */
+function precedes(one: Rule, other: Rule): boolean {
+  if (one.prefix !== other.prefix) return other.prefix
+  return (one.name.length - other.name.length || RANK[one.level] - RANK[other.level]) > 0
 }
 
 /** Shared empty index for resources without rules, which saves memory across thousands of sets. */
@@ -169,7 +211,7 @@ export class Permissions<R extends Rule = Rule> {
     if (resource === 'intention' && segment === '*') {
       return access === 'read' ? some(names, 'read') : every(names, 'write')
     }
-    return names.of(segment)
+    return names.deciding(segment, access)
   }
 
   /** The deciding rule for a whole subtree: the rule for the prefix, or a rule under it that forbids writes. */

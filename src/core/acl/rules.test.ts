@@ -149,3 +149,48 @@ suite('large rules', () => {
     assert.deepEqual(parseRules(`${'a "x" {} A "x" {'.repeat(50)}${'}'.repeat(50)}`), [])
   })
 })
+
+suite('parts of new rules that would be ignored', () => {
+  const validate = (rules: string) => drain(validateNewRules(rules))
+
+  test('are refused, while a stored policy with them loads', () => {
+    for (const [rules, error] of [
+      ['key_prefx "secret/" { policy = "deny" }', /unknown rule "key_prefx" .* did you mean "key_prefix"\?$/],
+      ['{"services": {"a": {"policy": "read"}}}', /unknown rule "services"/],
+      ['operater = "deny"', /did you mean "operator"/],
+      ['policy = "deny"', /unknown rule "policy" would have no effect; remove it$/],
+      ['service "a" { policy = "write" intention = "deny" }', /field "intention" in service "a" .* "intentions"/],
+      ['service "a" { policy = "write" intensions = "read" }', /unknown field "intensions"/],
+      ['{"node": [{"a": [{"policy": "read", "intentions": "deny"}]}]}', /unknown field "intentions" in node "a"/],
+      ['key "a" { policy = "write" sentinel { code = "x" } }', /unknown field "sentinel"/],
+      ['key_prefix "" { policy = "read"\n key_prefix "a" { policy = "deny" } }', /unknown field "key_prefix"/],
+      ['key_prefix { policy = "deny" }', /key_prefix has no name/],
+      ['namespace "default" { key "namespace" { policy = "deny" } }', /a "deny" within namespace /],
+      ['partition_prefix "" { namespace_prefix "d" { acl = "DENY" } }', /a "deny" within partition_prefix /],
+    ] as const) {
+      assert.throws(() => validate(rules), error, rules)
+      assert.ok(Array.isArray(parseRules(rules)))
+    }
+  })
+
+  test('include a denial of the empty name, if the default policy then allows all others', () => {
+    const legacy = 'key "" { policy = "deny" }\nagent "" { policy = "write" }'
+    assert.throws(() => drain(validateNewRules(legacy, true)), /key "" matches only the empty name/)
+    validate(legacy)
+    drain(validateNewRules(`${legacy}\nkey_prefix "" { policy = "deny" }`, true))
+  })
+
+  test('are accepted where tools for Consul write them, and no denial is lost', () => {
+    for (const rules of [
+      '',
+      'Service "key_prefx" { POLICY = "read", Intentions = "deny" }',
+      'key { "a" { policy = "read" } }\nnode = { a = { policy = "read" } }',
+      'service "a" { policy = "write" intention = "read" }',
+      'identity_prefix "" { policy = "write" intentions = "write" }',
+      'partition "default" { mesh = "write" namespace_prefix "" { policy = "write" key "deny" { policy = "read" } } }',
+      'partition "default" { namespace "team" { key "a" { policy = "deny" } } }',
+      '{"key": {"a": {"policy": "read", "intentions": "", "sentinel": {}}}, "other": [], "unset": null}',
+    ])
+      assert.doesNotThrow(() => validate(rules), rules)
+  })
+})

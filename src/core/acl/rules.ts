@@ -1,6 +1,6 @@
 /**
  * Parses ACL rules in HCL or JSON: `key_prefix "app/" { policy = "read" }`. Like Consul, it ignores unknown blocks, so
- * that stored policies that contain them keep working. Reference:
+ * that stored policies that contain them keep working; new rules are validated more strictly. Reference:
  * https://developer.hashicorp.com/consul/docs/security/acl/acl-rules
  */
 
@@ -19,6 +19,7 @@ import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
 import { NAMED, UNNAMED } from '../../model/acl/rule-words.ts'
 import { type ConsulError, refused } from '../../model/errors.ts'
 import type { Resource } from './authorizer.ts'
+import { emptyNameDenial, ignoredPart } from './ignored-rules.ts'
 
 export const LEVELS = ['read', 'list', 'write', 'deny'] as const
 export type Level = (typeof LEVELS)[number]
@@ -44,9 +45,16 @@ export function* parseRulesInSlices(
   text: string,
   slice: SliceCounter,
   onRepeatedKey?: (problem: string) => void,
-  spellingsMax = Number.POSITIVE_INFINITY,
 ): Slices<Rule[]> {
-  if (text === '') return []
+  return text === '' ? [] : yield* rulesIn(yield* parseText(text, slice, onRepeatedKey), slice)
+}
+
+function parseText(
+  text: string,
+  slice: SliceCounter,
+  onRepeatedKey: ((problem: string) => void) | undefined,
+  spellingsMax = Number.POSITIVE_INFINITY,
+): Slices<HclObject> {
   const parse = parseHclInSlices(
     text,
     {
@@ -59,7 +67,11 @@ export function* parseRulesInSlices(
     },
     slice,
   )
-  const found = yield* byLowerName(yield* parsing(parse), slice)
+  return parsing(parse)
+}
+
+function* rulesIn(parsed: HclObject, slice: SliceCounter): Slices<Rule[]> {
+  const found = yield* byLowerName(parsed, slice)
   const rules: Rule[] = []
   for (const resource of UNNAMED) {
     const configured = last(found.get(resource))
@@ -78,11 +90,12 @@ export function* parseRulesInSlices(
 }
 
 /**
- * Validates rules that are being written. Beyond parsing, it rejects ambiguous text: a repeated key, or text hidden in
- * a comment after a bare CR. Rules that are already stored keep the meaning that `parseRules` gives them.
+ * Validates rules that are being written. Beyond parsing, it rejects what would be ignored: an unknown word, a repeated
+ * key, or text hidden in a comment after a bare CR. Stored rules keep the meaning that `parseRules` gives them.
+ * @param allowsByDefault whether the default policy is known to be `allow`
  * @throws ConsulError refused
  */
-export function* validateNewRules(text: string): Slices<void> {
+export function* validateNewRules(text: string, allowsByDefault = false): Slices<void> {
   const slice = new SliceCounter()
   const hidden = yield* parsing(hiddenAfterCr(text, slice))
   if (hidden !== undefined) {
@@ -94,7 +107,10 @@ export function* validateNewRules(text: string): Slices<void> {
   const refuse = (problem: string) => {
     throw refused(`Failed to parse ACL rules: ${problem}; remove one of the two`)
   }
-  yield* parseRulesInSlices(text, slice, refuse, SPELLINGS_MAX)
+  const parsed = yield* parseText(text, slice, refuse, SPELLINGS_MAX)
+  const rules = yield* rulesIn(parsed, slice)
+  const ignored = (yield* ignoredPart(parsed, slice)) ?? (allowsByDefault ? emptyNameDenial(rules) : undefined)
+  if (ignored !== undefined) throw refused(`Failed to parse ACL rules: ${ignored}`)
 }
 
 /** The warning for a stored policy that repeats a key. The policy keeps working. */

@@ -1,6 +1,6 @@
 /**
- * The vocabulary of ACL rules. Like Consul's, our parser (core/acl/rules.ts) ignores other words, so a misspelled rule
- * silently grants or denies nothing. The commands and the UI warn about them.
+ * The vocabulary of ACL rules. Other words have no effect. The servers refuse most of them in new rules
+ * (core/acl/ignored-rules.ts); the commands and the UI point at their lines, in stored policies too.
  */
 import { attempt } from '../../base/attempt.ts'
 import { keyText, parseHclTree } from '../../base/hcl/hcl.ts'
@@ -12,8 +12,10 @@ export const UNNAMED = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as cons
 /** Resources whose rules match names. */
 export const NAMED = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const
 
-const BLOCKS = NAMED.flatMap((resource) => [resource, `${resource}_prefix`])
-const RULES: readonly string[] = [...UNNAMED, ...BLOCKS]
+export const BLOCKS = NAMED.flatMap((resource) => [resource, `${resource}_prefix`])
+export const RULE_WORDS: readonly string[] = [...UNNAMED, ...BLOCKS]
+export const fieldsOf = (block: string): readonly string[] =>
+  block.startsWith('service') ? ['policy', 'intentions'] : ['policy']
 /** A generated policy may repeat one mistake thousands of times. */
 const WORDS_MAX = 20
 
@@ -94,7 +96,7 @@ function treeOf(rules: string): Node {
 
 /** @returns undefined where any word may stand, or where the parser refuses a wrong one itself */
 function wordsWithin([block, ...inner]: readonly string[]): readonly string[] | undefined {
-  if (block === undefined) return RULES
+  if (block === undefined) return RULE_WORDS
   if (inner.length !== 1 || !BLOCKS.includes(block)) return undefined
-  return block.startsWith('service') ? ['policy', 'intentions'] : ['policy']
+  return fieldsOf(block)
 }

@@ -179,11 +179,14 @@ testTroubles(startCluster, [
     title: 'a policy has a misspelled rule',
     source: `${ISSUES}/11352`,
     cause: (cluster) =>
-      cluster.sh('web-1', `consul acl policy create -name=app -rules='key_prefx "app/" { policy = "read" }'`),
-    symptom: ['consul acl policy read -name=app', /key_prefx/],
+      cluster.sh(
+        'web-1',
+        `consul acl policy create -name=app -rules='service "app" { policy = "write" intention = "write" }'`,
+      ),
+    symptom: ['consul acl policy read -name=app', /intention =/],
     on: 'web-1',
     check: 'policy',
-    summary: /app|key_prefx/,
+    summary: /app|intention/,
     cure: (cluster) =>
       cluster.sh('web-1', `consul acl policy update -name=app -rules='key_prefix "app/" { policy = "read" }'`),
     cleanUp: (cluster) => cluster.sh('web-1', 'consul acl policy delete -name=app'),

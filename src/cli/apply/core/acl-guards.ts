@@ -4,8 +4,15 @@
  */
 import { attempt } from '../../../base/attempt.ts'
 import { quoteGo } from '../../../base/go/quote.ts'
+import { fold } from '../../../base/text/text.ts'
 import type { Access, Resource } from '../../../core/acl/authorizer.ts'
-import { allowedByDefault, type DefaultPolicy, grants, Permissions } from '../../../core/acl/permissions.ts'
+import {
+  allowedByDefault,
+  CASE_INSENSITIVE,
+  type DefaultPolicy,
+  grants,
+  Permissions,
+} from '../../../core/acl/permissions.ts'
 import { parseRules, type Rule } from '../../../core/acl/rules.ts'
 import { UNNAMED } from '../../../model/acl/rule-words.ts'
 import { dependency, type Guard, type IsDone } from './guards.ts'
@@ -214,14 +221,17 @@ class Collector {
   }
 }
 
-/** @returns a lookup of the rules that match a name */
+/** @returns a lookup of the rules that match a name, in any spelling that finds the same rows */
 function matcherOf(held: readonly HeldRule[]): (name: string) => HeldRule[] {
-  const byName = Map.groupBy(held, ({ name }) => name)
-  const lengths = [...new Set(held.map(({ name }) => name.length))]
-  return (name) =>
-    lengths
+  const keyOf = held.some(({ resource }) => CASE_INSENSITIVE.has(resource)) ? fold : String
+  const byName = Map.groupBy(held, ({ name }) => keyOf(name))
+  const lengths = [...new Set([...byName.keys()].map(({ length }) => length))]
+  return (given) => {
+    const name = keyOf(given)
+    return lengths
       .flatMap((length) => (length <= name.length && byName.get(name.slice(0, length))) || [])
-      .filter((rule) => rule.prefix || rule.name === name)
+      .filter((rule) => rule.prefix || keyOf(rule.name) === name)
+  }
 }
 
 function* questionsAbout(head: Resource, held: readonly HeldRule[]): Generator<Question> {

@@ -159,9 +159,18 @@ test('a role or policy whose name differs only in case keeps the name that it ha
   assert.equal(warnings.filter((each) => each.includes('web keeps its name')).length, 2)
 })
 
-test('a misspelt resource in a policy gives a warning', () => {
-  const { changes } = planOf({ 'policies/p.hcl': 'servce "a" { policy = "deny" }' })
-  assert.match(changes.flatMap(definitionWarnings).join(), /"servce" have no effect/)
+test('a misspelt resource in a policy is refused, unless the stored policy has the same rules', () => {
+  const Rules = 'servce "a" { policy = "deny" }'
+  assert.throws(() => planOf({ 'policies/p.hcl': Rules }), Refusal)
+  const stored = storedDefinition('policy', {
+    ID: '7c2d9f60-0000-4000-8000-000000000001',
+    Name: 'p',
+    Rules,
+    CreateIndex: 1,
+    ModifyIndex: 1,
+  })
+  const { changes } = planOf({ 'policies/p.json': JSON.stringify({ Name: 'p', Description: 'new', Rules }) }, [stored])
+  assert.match(changes.flatMap(definitionWarnings).join(), /"servce" is unknown in the rules, and has no effect/)
 })
 
 test('a diff has no character that a terminal would interpret', () => {

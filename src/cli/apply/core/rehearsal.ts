@@ -1,10 +1,8 @@
 /** Validates changes by making them on a copy of the cluster's definitions, with the servers' own methods. */
 import { quoteGo } from '../../../base/go/quote.ts'
-import { parseHcl } from '../../../base/hcl/hcl.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { seededRandom, uuid } from '../../../base/random.ts'
 import { drain } from '../../../base/slices.ts'
-import { fold } from '../../../base/text/text.ts'
 import { allowAll } from '../../../core/acl/authorizer.ts'
 import { validateNewRules } from '../../../core/acl/rules.ts'
 import { aclLoginMethods } from '../../../core/methods/acl/login.ts'
@@ -15,7 +13,7 @@ import type { Env, Proposed } from '../../../core/methods/table.ts'
 import { memoryRows } from '../../../core/store/engine/memory.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import { makeStore, type Store } from '../../../core/store/store.ts'
-import { emptyNameRules, emptyNameText, NAMED, UNNAMED } from '../../../model/acl/rule-words.ts'
+import { emptyNameRules, emptyNameText, unknownRuleWords } from '../../../model/acl/rule-words.ts'
 import { hasZeroWeight } from '../../../model/config-entries/gateway-routes.ts'
 import type { Method } from '../../../model/rpc.ts'
 import { rowOf } from './definitions.ts'
@@ -49,6 +47,12 @@ export function definitionProblems(
   const written = changes.flatMap(({ after }) => (after === undefined || after.kind === 'key' ? [] : [after]))
   written.sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
   const replaced = new Set(changes.map(({ before }) => before?.id))
+  // The servers validate only rules that change.
+  const withStoredRules = new Set(
+    changes.flatMap(({ before, after }) =>
+      before?.kind === 'policy' && after?.kind === 'policy' && before.fields.Rules === after.fields.Rules ? after : [],
+    ),
+  )
   const store = makeStore(memoryRows())
   // What is replaced is left out, so that every write creates. Only an auth method's old version matters, for its type.
   store.restore(1, (txn) => {
@@ -71,6 +75,9 @@ export function definitionProblems(
   return written.flatMap((definition) => {
     try {
       rehearse(store, definition, env)
+      // After the write, so that invalid rules do not also fail every role that names the policy.
+      if (definition.kind === 'policy' && !withStoredRules.has(definition))
+        drain(validateNewRules(String(definition.fields.Rules ?? '')))
       return []
     } catch (error) {
       return [problemIn(definition.source!, messageOf(error), 'Rules')]
@@ -78,15 +85,13 @@ export function definitionProblems(
   })
 }
 
-const RULE_WORDS = new Set<string>([...UNNAMED, ...NAMED, ...NAMED.map((resource) => `${resource}_prefix`)])
-
 /** What the servers accept in a valid definition, and then do not treat as it is written. */
 export function definitionWarnings({ after }: Change): string[] {
   if (after === undefined || after.kind === 'key') return []
   const warnings: string[] = []
   if (after.kind === 'policy') {
-    const unknown = Object.keys(parseHcl(String(after.fields.Rules ?? ''))).find((word) => !RULE_WORDS.has(fold(word)))
-    if (unknown !== undefined) warnings.push(`rules for ${quoteGo(unknown)} have no effect: there is no such resource`)
+    for (const { word } of unknownRuleWords(String(after.fields.Rules ?? '')))
+      warnings.push(`${quoteGo(word)} is unknown in the rules, and has no effect`)
     for (const rule of emptyNameRules(String(after.fields.Rules ?? ''))) warnings.push(emptyNameText(rule))
   }
   if (after.kind === 'config' && hasZeroWeight(rowOf(after.kind, after.fields))) {
@@ -101,8 +106,6 @@ function rehearse(store: Store, definition: Definition, env: Env): void {
   if (definition.kind === 'config' || !('command' in proposal)) return
   const { result } = store.apply(store.applied + 1, proposal.command)
   if (result.kind === 'failed') throw new Error(result.message)
-  // After the write, so that invalid rules do not also fail every role that names the policy.
-  if (definition.kind === 'policy') drain(validateNewRules(String(definition.fields.Rules ?? '')))
 }
 
 function propose(txn: ReadTxn, { kind, fields }: Definition, env: Env): Proposed<Method> {

@@ -40,10 +40,11 @@ export const aclPolicyMethods = {
       const ID = vetPolicy(txn, requested, env)
       const Policy = { ...requested, ID, Rules: requested.Rules.replace(BYTE_ORDER_MARK, '') }
       const Hash = checked ? policyHash(Policy) : null
+      const allowsByDefault = authorizer.intentionDefaultAllow === true
       const unchanged = policy(txn, ID)?.Rules === requested.Rules
       return {
         command: { type: 'ACLPolicySet', body: { Policies: [{ ...Policy, Hash }] } },
-        check: () => new PendingWork(checkRules(Policy, unchanged, env), () => {}),
+        check: () => new PendingWork(checkRules(Policy, unchanged, allowsByDefault, env), () => {}),
       }
     },
     reply(_result, command, _index, _authorizer, state) {
@@ -237,8 +238,13 @@ function vetRole(txn: ReadTxn, { ID, Name }: AclRole, env: Env): string {
 }
 
 /** Parsing 8 MiB of rules takes over a second. */
-function* checkRules({ Name, Rules }: AclPolicy, unchanged: boolean, env: Env): Slices<Checked> {
-  if (!unchanged) yield* validateNewRules(Rules)
+function* checkRules(
+  { Name, Rules }: AclPolicy,
+  unchanged: boolean,
+  allowsByDefault: boolean,
+  env: Env,
+): Slices<Checked> {
+  if (!unchanged) yield* validateNewRules(Rules, allowsByDefault)
   else yield* parseRulesInSlices(Rules, new SliceCounter(), (problem) => env.warn?.(repeatedKeyWarning(Name, problem)))
   return true
 }
