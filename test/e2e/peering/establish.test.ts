@@ -110,6 +110,34 @@ suite('establishing a peering', () => {
     )
   })
 
+  test('reads of the catalog and of checks with ?peer return no local data', async () => {
+    const read = async (path: string) => {
+      const response = await fetch(`${west.agent.http}/v1/${path}`, { headers: { 'X-Consul-Token': MANAGEMENT } })
+      return `${response.status} ${await response.text()}`
+    }
+    const nodeName = 'local-only'
+    await until('the instance', async () => /"PeerName": ?"east"/.test(await read('catalog/service/db?peer=east')))
+    const [Service, Check] = [aService({ Service: 'own' }), { Name: 'c', ServiceID: 'own' }]
+    await west.consul.catalog.register({
+      Node: nodeName,
+      Address: '10.0.0.2',
+      Service: { ...Service, ID: 'own' },
+      Check,
+    })
+    const nodePaths = ['catalog/node', 'catalog/node-services', 'health/node'].map((path) => `${path}/${nodeName}`)
+    for (const path of [
+      'catalog/nodes',
+      'catalog/service/own',
+      'health/checks/own',
+      'health/state/any',
+      ...nodePaths,
+    ]) {
+      assert.ok((await read(path)).includes(nodeName), path)
+      assert.match(await read(`${path}?peer=north`), /^200 (null|\[\]|\{\s*"Node": ?null)/, path)
+    }
+    assert.match(await read('catalog/services?peer=east'), /^500 .*not supported/)
+  })
+
   test("the web UI's list has the services that are exported to one peer", async () => {
     const listed = async (query: string) => {
       const url = `${east.agent.http}/v1/internal/ui/exported-services${query}`

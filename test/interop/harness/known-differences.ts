@@ -52,6 +52,21 @@ function keepsListedService(ours: RawResponse, theirs: RawResponse, { url }: Req
   return !isEqual(pair) && isEqual(INTENDED_DIFFERENCES.listedService.bodies(pair, { url }))
 }
 
+/** Whether a filter `SELECTOR matches PATTERN` has selected as many rows as those of Consul's that have the key. */
+function omitsRowsWithoutKey(ours: RawResponse, theirs: RawResponse, { url }: Request): boolean {
+  const selector = /^(\S+) matches \S+$/.exec(new URLSearchParams(url.split('?')[1]).get('filter') ?? '')?.[1]
+  if (selector === undefined || ours.status !== 200 || theirs.status !== 200) return false
+  const path = Array.from(selector.matchAll(/"([^"]*)"|\w+/g), ([word, quoted]) => quoted ?? word)
+  const rowsOf = ({ body }: RawResponse): unknown[] => {
+    const parsed = JSON.parse(String(body))
+    return Object.values(url.includes('/node-services/') ? (parsed.Services ?? []) : parsed)
+  }
+  const hasKey = (row: unknown) =>
+    path.reduce((value, name) => (value as Record<string, unknown> | undefined)?.[name], row) !== undefined
+  const [own, other] = [rowsOf(ours), rowsOf(theirs)]
+  return own.every(hasKey) && own.length < other.length && own.length === other.filter(hasKey).length
+}
+
 /** On a server it shows only if the refresh has to wait, so it is not among those that every run must meet. */
 export const CACHED_AGE: KnownDifference = {
   request: /./,
@@ -216,6 +231,11 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     request: /^(GET|DELETE) \/v1\/connect\/intentions\/(?!(exact|match|check)\?)[^?]*\?(.*&)?ns=[^&]/,
     reason: 'a namespace is refused also where an intention is named by its ID',
     applies: (ours) => ours.status === 400 && ours.body.includes('Namespaces are a Consul Enterprise feature'),
+  },
+  {
+    request: /^GET .*filter=.*matches/,
+    reason: 'a pattern selects no row that lacks the key of the map, unless it matches the empty string',
+    applies: omitsRowsWithoutKey,
   },
   {
     request: /^PUT \/v1\/agent\/force-leave\/x\?(.*&)?wan/i,

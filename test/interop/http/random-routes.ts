@@ -222,7 +222,11 @@ const OPERATIONS = ROUTES.flatMap(operationsOf).map((each) => {
     return { ...each, operation: { ...each.operation, parameters: each.pattern.endsWith('/') ? ['dc' as const] : [] } }
   }
   const own = /^\/v1\/(kv\/|txn)/.test(each.pattern) ? OWN_KV_PARAMETERS : OWN_PARAMETERS
-  const parameters = (each.operation.parameters ?? []).filter((name) => !own.test(name))
+  // On other routes, Consul ignores `peer`.
+  const takesPeer = !/^\/v1\/(catalog|health\/(node|checks|state))\//.test(each.pattern)
+  const parameters = (each.operation.parameters ?? []).filter(
+    (name) => !own.test(name) && (takesPeer || name !== 'peer'),
+  )
   return { ...each, operation: { ...each.operation, parameters } }
 })
 

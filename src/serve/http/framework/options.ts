@@ -159,6 +159,12 @@ export function readFilter({ params }: RpcExchange): { Filter?: string } {
   return filter === '' ? {} : { Filter: filter }
 }
 
+/** Reads `?peer`, which selects the catalog that is imported from that peer. */
+export function readPeer({ params }: RpcExchange): { PeerName?: string } {
+  const peer = params === NO_PARAMS ? '' : params.get('peer')
+  return peer === '' ? {} : { PeerName: peer }
+}
+
 /** Reads `?merge-central-config` for RPCs that support it. */
 export function readMerging({ params }: RpcExchange): { MergeCentralConfig?: boolean } {
   return params !== NO_PARAMS && params.has('merge-central-config') ? { MergeCentralConfig: true } : {}

@@ -43,6 +43,7 @@ import {
   readMerging,
   readMetaFilter,
   readOptions,
+  readPeer,
   readSource,
   token,
 } from '../../framework/options.ts'
@@ -84,6 +85,7 @@ export function nodes(exchange: RpcExchange): HttpResponse | Promise<HttpRespons
     NodeMetaFilters: readMetaFilter(exchange),
     Source: readSource(exchange),
     ...readFilter(exchange),
+    ...readPeer(exchange),
   }
   return callCatalog(exchange, 'Catalog.ListNodes', args, (_, reply, options) => {
     const rows = translateNodes(exchange, args.Datacenter, reply.Nodes ?? [])
@@ -93,7 +95,12 @@ export function nodes(exchange: RpcExchange): HttpResponse | Promise<HttpRespons
 
 export function services(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
-  const args = { ...readOptions(exchange), NodeMetaFilters: readMetaFilter(exchange), ...readFilter(exchange) }
+  const args = {
+    ...readOptions(exchange),
+    NodeMetaFilters: readMetaFilter(exchange),
+    ...readFilter(exchange),
+    ...readPeer(exchange),
+  }
   const respond = (_: RpcExchange, reply: IndexedServices, options: QueryOptions = args) => {
     return servicesResponse(reply, exchange.depth, consistencyOf(options))
   }
@@ -147,6 +154,7 @@ export function serviceNodes(exchange: RpcExchange, connect = false): HttpRespon
     Connect: connect,
     ...readMerging(exchange),
     ...readFilter(exchange),
+    ...readPeer(exchange),
   }
   if (rest === '') throw new HttpError(400, 'Missing service name')
   const respond = (_: RpcExchange, reply: IndexedServiceNodes, options: QueryOptions = args) => {
@@ -173,7 +181,7 @@ export function nodeServiceList(exchange: RpcExchange): HttpResponse | Promise<H
 
 function nodeArgs(exchange: RpcExchange): ReadOptions & { Node: string } {
   refuseNamespace(exchange)
-  const args = { ...readOptions(exchange), Node: exchange.rest, ...readFilter(exchange) }
+  const args = { ...readOptions(exchange), Node: exchange.rest, ...readFilter(exchange), ...readPeer(exchange) }
   if (exchange.rest === '') throw new HttpError(400, 'Missing node name')
   return args
 }

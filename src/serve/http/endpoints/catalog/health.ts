@@ -21,6 +21,7 @@ import {
   readMerging,
   readMetaFilter,
   readOptions,
+  readPeer,
   readSource,
   wantsPassing,
 } from '../../framework/options.ts'
@@ -30,7 +31,7 @@ import { translateInstances } from '../../framework/translate.ts'
 
 export function nodeChecks(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
-  const args = { ...readOptions(exchange), Node: exchange.rest, ...readFilter(exchange) }
+  const args = { ...readOptions(exchange), Node: exchange.rest, ...readFilter(exchange), ...readPeer(exchange) }
   requireRest(exchange, 'Missing node name')
   return callCatalog(exchange, 'Health.NodeChecks', args, args.Filter ? checkList : mirroredCheckList)
 }
@@ -64,7 +65,6 @@ function instances(
   kind: { Connect?: boolean; Ingress?: boolean },
 ): HttpResponse | Promise<HttpResponse> {
   const { params, rest } = exchange
-  const peer = params === NO_PARAMS ? '' : params.get('peer')
   const tagged = params !== NO_PARAMS && params.has('tag')
   const args = {
     ...filteredOptions(exchange),
@@ -72,7 +72,6 @@ function instances(
     ServiceTags: tagged ? params.all('tag') : null,
     TagFilter: tagged,
     ...readMerging(exchange),
-    ...(peer !== '' && { PeerName: peer }),
     ...kind,
   }
   requireRest(exchange, 'Missing service name')
@@ -147,6 +146,7 @@ function filteredOptions(exchange: RpcExchange) {
     NodeMetaFilters: readMetaFilter(exchange),
     Source: readSource(exchange),
     ...readFilter(exchange),
+    ...readPeer(exchange),
   }
 }
 

@@ -49,7 +49,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
     {
       summary: 'List the mesh-capable instances of a service',
       permission: viaRpc('Catalog.ServiceNodes'),
-      parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config'],
+      parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config', 'peer'],
       response: 'ServiceNode[]',
       headers: CACHED_HEADERS,
       blocking: true,
@@ -147,7 +147,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   workerGet('/v1/catalog/nodes', counted('catalog_nodes', nodes), {
     summary: 'List nodes',
     permission: viaRpc('Catalog.ListNodes'),
-    parameters: NODE_LIST_PARAMS,
+    parameters: [...NODE_LIST_PARAMS, 'peer'],
     response: 'Node[]',
     headers: CONSISTENCY_HEADERS,
     blocking: true,
@@ -163,7 +163,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   workerGet('/v1/catalog/service/{service}', counted('catalog_service_nodes', serviceNodes), {
     summary: 'List the instances of a service',
     permission: viaRpc('Catalog.ServiceNodes'),
-    parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config'],
+    parameters: [...CACHED_LIST_PARAMS, 'tag', 'merge-central-config', 'peer'],
     response: 'ServiceNode[]',
     headers: CACHED_HEADERS,
     blocking: true,
@@ -171,7 +171,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   workerGet('/v1/catalog/node/{node}', counted('catalog_node_services', nodeServices), {
     summary: 'Read a node and its services, keyed by ID',
     permission: viaRpc('Catalog.NodeServices'),
-    parameters: LIST_PARAMS,
+    parameters: [...LIST_PARAMS, 'peer'],
     response: 'NodeServices',
     headers: CONSISTENCY_HEADERS,
     blocking: true,
@@ -179,7 +179,7 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
   workerGet('/v1/catalog/node-services/{node}', counted('catalog_node_service_list', nodeServiceList), {
     summary: 'Read a node and its services, as a list',
     permission: viaRpc('Catalog.NodeServiceList'),
-    parameters: [...LIST_PARAMS, 'merge-central-config'],
+    parameters: [...LIST_PARAMS, 'merge-central-config', 'peer'],
     response: 'NodeServiceList',
     headers: CONSISTENCY_HEADERS,
     blocking: true,
@@ -229,7 +229,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   workerGet('/v1/health/node/{node}', nodeChecks, {
     summary: 'List the checks of a node',
     permission: viaRpc('Health.NodeChecks'),
-    parameters: LIST_PARAMS,
+    parameters: [...LIST_PARAMS, 'peer'],
     response: 'HealthCheck[]',
     headers: CONSISTENCY_HEADERS,
     blocking: true,
@@ -237,7 +237,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   workerGet('/v1/health/checks/{service}', serviceChecks, {
     summary: 'List the checks of a service',
     permission: viaRpc('Health.ServiceChecks'),
-    parameters: NODE_LIST_PARAMS,
+    parameters: [...NODE_LIST_PARAMS, 'peer'],
     response: 'HealthCheck[]',
     headers: CONSISTENCY_HEADERS,
     blocking: true,
@@ -245,7 +245,7 @@ export const HEALTH_ENDPOINTS: readonly Endpoint[] = [
   workerGet('/v1/health/state/{state}', checksInState, {
     summary: 'List the checks in a state: any, passing, warning or critical',
     permission: viaRpc('Health.ChecksInState'),
-    parameters: NODE_LIST_PARAMS,
+    parameters: [...NODE_LIST_PARAMS, 'peer'],
     response: 'HealthCheck[]',
     headers: CONSISTENCY_HEADERS,
     blocking: true,
