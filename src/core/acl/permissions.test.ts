@@ -180,6 +180,11 @@ suite('other spellings of a name', () => {
     assert.equal(allowedOf('event "db" { policy = "deny" }', 'event', 'write', 'db DB', 'allow'), 'DB')
   })
 
+  test('a name that the store ends at a NUL character is one of them', () => {
+    const rules = 'service_prefix "vault" { policy = "write" }\nservice "vault" { policy = "deny" }'
+    assert.equal(allowedOf(rules, 'service', 'write', 'vault\0x Vault\0 vault2\0x', 'allow'), 'vault2\0x')
+  })
+
   test('a grant covers only its own spelling, and holds there', () => {
     for (const block of ['service', 'service_prefix'])
       for (const other of ['', 'service "web" { policy = "deny" }', 'service_prefix "w" { policy = "deny" }']) {

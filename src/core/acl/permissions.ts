@@ -80,6 +80,10 @@ class RuleIndex<R extends Rule> {
   deciding(name: string, access: Access): R | undefined {
     const own = this.of(name)
     if (!this.#restricts[access === 'read' ? 'read' : 'write']) return own
+    // The store lists a name with a NUL character under the part before that.
+    const end = name.indexOf('\0')
+    const ofStem = end < 0 ? undefined : this.deciding(name.slice(0, end), access)
+    if (ofStem !== undefined && !grants(ofStem.level, access)) return ofStem
     if (own !== undefined && (own.name.length === name.length || !grants(own.level, access))) return own
     const folded = fold(name)
     const lower = folded === name ? own : this.of(folded)

@@ -59,7 +59,7 @@ const POLICIES: Request[] = [
     ],
     ...[
       { Name: 'r', Rules: 'key "a" { policy = "all" }' },
-      { Name: 'r', Rules: 'nothing = "x"' },
+      { Name: 'r', Rules: 'namespace "x" { acl = "read" }' },
     ],
     ...[
       { Name: 'r', Rules: 'acl = "list"' },
