@@ -4,14 +4,8 @@
  * good; if false, until the next reload or stop.
  */
 import type { CarryOver } from '../../base/carry-over.ts'
-import { messageOf } from '../../base/message-of.ts'
-import type { Millis } from '../../base/text/units.ts'
-import type { Cancel, Disk, Host } from '../../host/host.ts'
 import { type AclConfig, TOKEN_KINDS, type TokenKind } from '../config/blocks/acl.ts'
-import { digestOf, formatTokenFile, parseTokenFile, type StoredToken, TOKEN_FILE } from './token-file.ts'
-
-const SAVE_RETRY_MS: Millis = 5000
-const NO_TOKENS = formatTokenFile([])
+import { digestOf, type StoredToken, TokenFile, type TokenFileDeps } from './token-file.ts'
 
 export interface AgentTokens {
   /** "" if the token is not set. */
@@ -33,9 +27,7 @@ export interface AgentTokens {
   onChange(run: (kind: TokenKind) => void): void
 }
 
-export interface TokensDeps {
-  disk: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile'>
-  host: Pick<Host, 'log' | 'now' | 'wake'>
+export interface TokensDeps extends TokenFileDeps {
   carryOver?: CarryOver | undefined
   /** Whether `completeConfig` follows. Until then, it is not known which configured tokens have changed. */
   isIncomplete?: boolean
@@ -50,8 +42,9 @@ interface CarriedToken {
 }
 
 export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<AgentTokens & { stop(): void }> {
-  const { disk, host, carryOver } = deps
-  const { log } = host
+  const { carryOver } = deps
+  const { log } = deps.host
+  const file = new TokenFile(deps)
   let configured = acl
   let overrides = new Map<TokenKind, string>()
   const fallbacks = new Map<TokenKind, string>()
@@ -60,26 +53,8 @@ export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<Agen
   let carried = carryOver?.keep('agent-tokens', (): CarriedToken[] =>
     Array.from(overrides, ([kind, secret]) => ({ kind, secret, configured: configured.tokens[kind] })),
   )
-  /** The file's content. One without digests counts as empty. Undefined after a failed write. */
-  let saved: string | undefined = NO_TOKENS
   /** The file's tokens, until the configuration is complete. After that, memory has them. */
   let unclaimed: StoredToken[] | undefined
-  let cancelRetry: Cancel | undefined
-  let isStopped = false
-
-  async function readStored({ tokenPersistence }: AclConfig): Promise<StoredToken[]> {
-    const unreadable = (error: unknown) => void log.warn('unable to load persisted tokens', { error: messageOf(error) })
-    const reading = disk.readFile(TOKEN_FILE)
-    const bytes = await (tokenPersistence ? reading : reading.catch(unreadable))
-    try {
-      const stored = bytes === undefined ? [] : parseTokenFile(Buffer.from(bytes).toString())
-      if (stored.some(({ replaces }) => replaces !== undefined)) saved = formatTokenFile(stored)
-      return stored
-    } catch (error) {
-      unreadable(error)
-      return []
-    }
-  }
 
   /** The tokens that were set at runtime and are not empty. */
   const inMemory = (): StoredToken[] =>
@@ -87,6 +62,8 @@ export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<Agen
       const secret = overrides.get(kind)
       return secret ? { kind, secret, replaces: digestOf(configured.tokens[kind]) } : []
     })
+
+  const save = () => file.sync(() => [configured.tokenPersistence, inMemory()])
 
   function stillValid(candidates: StoredToken[], { tokens }: AclConfig): StoredToken[] {
     return candidates.filter(({ kind, replaces }) => {
@@ -101,7 +78,7 @@ export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<Agen
     const { tokenPersistence, tokens } = fresh
     unclaimed = isComplete ? undefined : stored
     const kept = tokenPersistence
-      ? await readStored(fresh)
+      ? await file.read(true)
       : stillValid(tokenPersistence === false ? [] : (stored ?? inMemory()), fresh)
     const found = new Map(kept.map(({ kind, secret }) => [kind, secret]))
     for (const [kind, secret] of found) {
@@ -114,45 +91,7 @@ export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<Agen
       configured = fresh
       overrides = found
     })
-    if (isComplete) await saveOrRetry()
-  }
-
-  /** Writes the file as Consul does under `acl.enable_token_persistence = true`. */
-  async function saveForGood(): Promise<void> {
-    const tokens = inMemory().map(({ kind, secret }) => ({ kind, secret }))
-    await disk.writeFile(TOKEN_FILE, Buffer.from(formatTokenFile(tokens)))
-    saved = NO_TOKENS
-  }
-
-  /** Leaves a file without digests alone, until there is a token to keep. */
-  async function save(): Promise<void> {
-    const { tokenPersistence } = configured
-    const text = formatTokenFile(tokenPersistence === undefined ? inMemory() : [])
-    if (text === saved) return
-    if (tokenPersistence) return saveForGood()
-    saved = text
-    await (text === NO_TOKENS ? disk.removeFile(TOKEN_FILE) : disk.writeFile(TOKEN_FILE, Buffer.from(text)))
-  }
-
-  /** A full or read-only disk must not fail a request or a reload that has taken effect. */
-  async function saveOrRetry(isRetry = false): Promise<void> {
-    cancelRetry?.()
-    try {
-      await save()
-      if (isRetry) log.info('saved the tokens that were set over HTTP')
-    } catch (error) {
-      saved = undefined
-      if (!isRetry) {
-        log.error(
-          'failed to save the tokens that were set over HTTP, will retry; a stop before then loses the change',
-          {
-            error: messageOf(error),
-          },
-        )
-      }
-      cancelRetry?.()
-      if (!isStopped) cancelRetry = host.wake(host.now() + SAVE_RETRY_MS, () => void saveOrRetry(true))
-    }
+    if (isComplete) await save()
   }
 
   /** Runs the update and notifies the listeners of each token that it changed. */
@@ -164,7 +103,7 @@ export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<Agen
     })
   }
 
-  await apply(acl, !deps.isIncomplete, acl.tokenPersistence ? [] : await readStored(acl))
+  await apply(acl, !deps.isIncomplete, acl.tokenPersistence ? [] : await file.read(false))
   return {
     get,
     forAgent: () => get('agent') || get('default'),
@@ -172,7 +111,7 @@ export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<Agen
       log.secrets.hide(secret)
       carried = carried?.filter((token) => token.kind !== kind)
       update(() => overrides.set(kind, secret))
-      return configured.tokenPersistence ? saveForGood() : saveOrRetry()
+      return configured.tokenPersistence ? file.writeForGood(inMemory()) : save()
     },
     setFallback(kind, secret) {
       log.secrets.hide(secret)
@@ -184,9 +123,6 @@ export async function openTokens(acl: AclConfig, deps: TokensDeps): Promise<Agen
     },
     completeConfig: (complete) => apply(complete, true),
     onChange: (run) => listeners.push(run),
-    stop() {
-      isStopped = true
-      cancelRetry?.()
-    },
+    stop: () => file.stop(),
   }
 }

@@ -1,7 +1,6 @@
 /** Finds what Consul would lose of the registrations and tokens in an agent's data directory. It runs as that user. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { parseTokenFile, TOKEN_FILE } from '../../../agent/acl/token-file.ts'
 import { attempt } from '../../../base/attempt.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { readService } from '../../../core/local/persisted.ts'
@@ -40,9 +39,9 @@ export async function checkDataDir({
       if (Ports?.length && !skipsPorts) uses.addFeature('service-ports', ID)
       for (const { tag } of stored.conditionalTags ?? []) uses.addConditionalTag(ID, tag)
     }
-    const tokens = attempt(() => parseTokenFile(readFileSync(join(dataDir, TOKEN_FILE), 'utf8'))) ?? []
-    if (tokens.some(({ kind }) => kind === 'dns')) uses.addDnsToken()
-    if (tokens.some(({ kind, replaces }) => kind !== 'dns' && replaces !== undefined)) {
+    const tokens = read('acl-tokens.json') as { dns?: string; proconsul_replaces?: object } | undefined
+    if (tokens?.dns) uses.addDnsToken()
+    if (Object.keys(tokens?.proconsul_replaces ?? {}).some((kind) => kind !== 'dns')) {
       const says = 'Consul reads them only with acl.enable_token_persistence = true, so set that and reload first'
       lose('the tokens from "consul acl set-agent-token"', says)
     }
