@@ -5,15 +5,10 @@
  * Source: Consul's agent/structs, `Normalize` and `Validate` of each kind.
  */
 
+import { quoteGo } from '../../base/go/quote.ts'
 import { drain, type Slices } from '../../base/slices.ts'
 import { firstError, metaError } from '../catalog/meta-rules.ts'
-import {
-  type ConfigEntry,
-  type FileSystemCertificate,
-  MESH_NAME,
-  PROXY_CONFIG_GLOBAL,
-  WILDCARD,
-} from './config-entry.ts'
+import { type ConfigEntry, type FileSystemCertificate, MESH_NAME, PROXY_CONFIG_GLOBAL } from './config-entry.ts'
 import {
   apiGatewayError,
   exportedServicesError,
@@ -32,6 +27,12 @@ import { meshError, normalizedUpstreams, proxyDefaultsError, serviceDefaultsErro
 import { normalizedRoute, resolverError, routerError, splitterError, splitWeight } from './rules-routing.ts'
 
 const CLOCK_SKEW_SECONDS = 30
+
+/** Call it before `normalizedEntry`, which would make an entry for one service that of the whole mesh. */
+export function fixedNameError({ Kind, Name }: ConfigEntry): string | undefined {
+  if (Kind !== 'proxy-defaults' || Name === '' || Name === PROXY_CONFIG_GLOBAL) return undefined
+  return `invalid name (${quoteGo(Name)}), only "${PROXY_CONFIG_GLOBAL}" is supported`
+}
 
 /** Returns the entry as it is stored: canonical spelling, defaults filled in. */
 export function normalizedEntry(entry: ConfigEntry, { keepsZeroWeights = false } = {}): ConfigEntry {
@@ -135,24 +136,10 @@ function nameError({ Name }: ConfigEntry): string | undefined {
   return Name === '' ? 'Name is required' : undefined
 }
 
-/**
- * Returns warnings about an entry that is accepted nevertheless.
- * @param entry the entry before normalization
- */
+/** Returns warnings about an entry that is accepted nevertheless. */
 export function entryWarnings(entry: ConfigEntry): string[] {
-  switch (entry.Kind) {
-    case 'service-defaults':
-      return entry.Name === WILDCARD
-        ? ['service-defaults named "*" have no effect: wildcard names are not supported']
-        : []
-    case 'proxy-defaults':
-      if (entry.Name === '' || entry.Name === PROXY_CONFIG_GLOBAL) return []
-      return [`the proxy-defaults name "${entry.Name}" is ignored: the entry is stored as "${PROXY_CONFIG_GLOBAL}"`]
-    case 'terminating-gateway':
-      return (entry.Services ?? [])
-        .filter(({ CAFile, CertFile, KeyFile, SNI }) => SNI === '' && `${CAFile}${CertFile}${KeyFile}` !== '')
-        .map(({ Name }) => `service "${Name}" has TLS configured without SNI, which most servers require`)
-    default:
-      return []
-  }
+  if (entry.Kind !== 'terminating-gateway') return []
+  return (entry.Services ?? [])
+    .filter(({ CAFile, CertFile, KeyFile, SNI }) => SNI === '' && `${CAFile}${CertFile}${KeyFile}` !== '')
+    .map(({ Name }) => `service "${Name}" has TLS configured without SNI, which most servers require`)
 }

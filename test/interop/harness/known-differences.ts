@@ -212,16 +212,6 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     applies: (ours, theirs) => ours.status === 500 && theirs.status === 200,
   },
   {
-    request: /^PUT \/v1\/config/,
-    reason: 'proxy-defaults under another name than "global" are accepted with a warning',
-    applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('only "global" is supported'),
-  },
-  {
-    request: /^PUT \/v1\/config/,
-    reason: 'service-defaults named "*" are accepted with a warning',
-    applies: (ours, theirs) => ours.status === 200 && theirs.body.includes('service-defaults name must be the name of'),
-  },
-  {
     request: /^DELETE \/v1\/config\/.*cas=/,
     reason: 'only the servers know the kinds of later versions, so an invalid cas is reported before an unknown kind',
     applies: (ours, theirs) =>

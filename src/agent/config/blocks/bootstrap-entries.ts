@@ -3,7 +3,7 @@
  * agent/config/builder.go.
  */
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
-import { configEntryError, normalizedEntry } from '../../../model/config-entries/rules.ts'
+import { configEntryError, fixedNameError, normalizedEntry } from '../../../model/config-entries/rules.ts'
 import { readEntry } from '../../../serve/http/decode/config-bodies.ts'
 import { type Settings, settingAt } from '../input/settings.ts'
 
@@ -14,7 +14,8 @@ export function bootstrapEntries(settings: Settings): ConfigEntry[] | string {
   const keepsZeroWeights = settingAt(settings, 'proconsul.keep_zero_route_weights') === true
   for (const [i, raw] of given.entries()) {
     const read = readEntry(raw)
-    const entry = typeof read === 'string' ? read : normalizedEntry(read, { keepsZeroWeights })
+    const entry =
+      typeof read === 'string' ? read : (fixedNameError(read) ?? normalizedEntry(read, { keepsZeroWeights }))
     const error = typeof entry === 'string' ? entry : configEntryError(entry)
     if (typeof entry === 'string' || error !== undefined) return `config_entries.bootstrap[${i}]: ${error}`
     found.push(entry)

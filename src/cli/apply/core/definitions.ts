@@ -18,7 +18,7 @@ import {
 } from '../../../model/acl/acl.ts'
 import { BUILTIN_POLICIES } from '../../../model/acl/policies.ts'
 import { type ConfigEntry, type ConfigKind, ENTRY_FIELDS } from '../../../model/config-entries/config-entry.ts'
-import { normalizedEntry } from '../../../model/config-entries/rules.ts'
+import { fixedNameError, normalizedEntry } from '../../../model/config-entries/rules.ts'
 import { boolean, type Field, integer, list, map, plainStruct, string } from '../../../model/fields.ts'
 import { emptyFindings, readEntry } from '../../../serve/http/decode/config-bodies.ts'
 import { type Findings, formatDecodeErrors, type Weak, weakList } from '../../../serve/http/decode/weak-decode.ts'
@@ -91,9 +91,8 @@ function spellsZeroWeight(value: unknown): boolean {
 export function writtenDefinition(kind: DefinitionKind, written: Fields): Definition {
   const entry = kind === 'config' ? readEntry(written) : undefined
   if (typeof entry === 'string') throw new Error(entry)
-  if (entry?.Kind === 'proxy-defaults' && !['', 'global'].includes(entry.Name)) {
-    throw new Error('Name must be "global" in proxy-defaults')
-  }
+  const misnamed = entry && fixedNameError(entry)
+  if (misnamed !== undefined) throw new Error(misnamed)
   const raw = entry === undefined ? written : { ...written, Kind: entry.Kind }
   const findings = emptyFindings()
   const row = rowOf<Fields>(kind, raw, findings)

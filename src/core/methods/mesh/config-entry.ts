@@ -1,6 +1,5 @@
 /** RPC methods for config entries. Source: Consul's agent/consul/config_endpoint.go. */
 
-import { quoteGo } from '../../../base/go/quote.ts'
 import { ENTRY_LIST_MAX, ROUTES_MAX, SUBSET_FILTER_CHARS_MAX, SUBSETS_MAX } from '../../../base/limits/table.ts'
 import type { Slices } from '../../../base/slices.ts'
 import { drain } from '../../../base/slices.ts'
@@ -12,10 +11,16 @@ import {
   isConfigKind,
   SAMENESS_GROUP,
   type ServiceIntentions,
+  WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
 import { withHashInSteps } from '../../../model/config-entries/content-hash.ts'
 import { hasZeroWeight } from '../../../model/config-entries/gateway-routes.ts'
-import { entryErrorInSteps, entryWarnings, normalizedEntry } from '../../../model/config-entries/rules.ts'
+import {
+  entryErrorInSteps,
+  entryWarnings,
+  fixedNameError,
+  normalizedEntry,
+} from '../../../model/config-entries/rules.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { freeFormError, hasLongerList } from '../../../model/request-limits.ts'
 import { timeOf } from '../../../model/time.ts'
@@ -77,10 +82,8 @@ export const configEntryMethods = {
       const requested = normalizedEntry(args.Entry)
       rejectUnknownKind(txn, requested.Kind)
       demandWrite(txn, authorizer, requested)
-      // Normalization replaces any name by "global", whose entry the caller did not mean to delete.
-      const { Name } = args.Entry
-      if (requested.Kind === 'proxy-defaults' && Name !== '' && Name !== requested.Name)
-        throw refused(`invalid name (${quoteGo(Name)}), only "global" is supported`)
+      const misnamed = fixedNameError(args.Entry)
+      if (misnamed !== undefined) throw refused(misnamed)
       const before = effectiveEntry(txn, requested.Kind, requested.Name)
       if (before === undefined) return { response: { Deleted: true } }
       const cas = args.Op === 'delete-cas'
@@ -180,6 +183,8 @@ function* proposeEntry(
   limitEntryNames(normalized)
   yield
   const problem =
+    fixedNameError(args.Entry) ??
+    wildcardError(normalized) ??
     routesError(normalized) ??
     freeFormValuesError(normalized) ??
     (yield* entryErrorInSteps(normalized)) ??
@@ -207,6 +212,13 @@ function* proposeEntry(
   const validated = state.read((txn) => forValidation(txn, hashed, env))
   yield
   return { command: { type: 'ConfigEntry', body: { ...args, Datacenter: env.datacenter, Op, Entry: validated } } }
+}
+
+/** Such an entry has no effect, so one in `config_entries.bootstrap` need not keep a server from starting. */
+function wildcardError({ Kind, Name }: ConfigEntry): string | undefined {
+  return Kind === 'service-defaults' && Name === WILDCARD
+    ? 'service-defaults name must be the name of a service, and not a wildcard'
+    : undefined
 }
 
 /**
