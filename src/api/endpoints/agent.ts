@@ -265,7 +265,7 @@ export interface Agent {
    * Marks a failed member as left. `prune` also removes it from the member list, and `wan` selects only the WAN pool.
    */
   forceLeave(name: string, options?: RequestOptions & { prune?: boolean; wan?: boolean }): Promise<void>
-  /** Enables or disables maintenance mode for the node or for one of its services. */
+  /** Enables or disables maintenance mode for one service or, if `service` is omitted, for the node. */
   maintain(input: { enable: boolean; service?: string; reason?: string }, options?: RequestOptions): Promise<void>
   /** Streams the agent's log until the signal aborts or the agent stops. Chunks need not align with lines. */
   monitor(input?: { level?: string; json?: boolean }, options?: RequestOptions): Promise<AsyncIterable<Uint8Array>>
@@ -378,8 +378,10 @@ export function makeAgent(caller: Caller): Agent {
         prune: options?.prune ? '1' : undefined,
         wan: options?.wan ? '1' : undefined,
       }),
-    maintain({ enable, service = '', reason }, options) {
-      const path = service === '' ? '/v1/agent/maintenance' : `/v1/agent/service/maintenance/${escapePath(service)}`
+    async maintain({ enable, service, reason }, options) {
+      if (service === '') throw new RangeError('service is empty: omit it to act on the whole node')
+      const path =
+        service === undefined ? '/v1/agent/maintenance' : `/v1/agent/service/maintenance/${escapePath(service)}`
       return put(path, options, undefined, { enable: String(enable), reason: enable ? reason : undefined })
     },
     monitor: ({ level, json } = {}, options) =>

@@ -35,7 +35,7 @@ Without -enable or -disable, lists what is currently in maintenance mode. To tak
       const what = service === '' ? 'node' : 'service'
       const verb = enable ? 'enabling' : 'disabling'
       return withAgent(io, flags, `Error ${verb} ${what} maintenance`, async (consul) => {
-        await consul.agent.maintain({ service, enable, reason })
+        await consul.agent.maintain({ service: flags.service, enable, reason })
         const done = enable ? 'enabled' : 'disabled'
         io.out(
           service === ''

@@ -117,6 +117,10 @@ const deregisterRequest = struct<DeregisterRequest & { Address: string }>(
 
 export async function decodeDeregister(exchange: RpcExchange): Promise<DeregisterRequest> {
   const { Address: _, ...decoded } = (await readNamespaced(exchange, deregisterRequest, DECODE_FAILED)) ?? {}
+  // The Go client removes a node by sending both IDs empty. Only one of them is the mark of an unset variable.
+  const [only, other] = (['ServiceID', 'CheckID'] as const).filter((field) => decoded[field] !== undefined)
+  if (only !== undefined && other === undefined && decoded[only] === '')
+    throw new HttpError(400, `${only} is empty. To deregister the node with all its services, omit it`)
   return { Node: '', ServiceID: '', CheckID: '', ...decoded }
 }
 

@@ -206,3 +206,17 @@ export function wantsPassing(params: Params): boolean | undefined {
   if (params === NO_PARAMS || !params.has('passing')) return false
   return parseGoBool(params.get('passing') || 'true')
 }
+
+const ON = new Set(['', 'true', 't', '1', 'yes', 'y', 'on'])
+const OFF = new Set(['false', 'f', '0', 'no', 'n', 'off'])
+
+/**
+ * Parses a switch that widens, redirects or skips a write. Consul looks only at its presence, even with `=false`.
+ * @throws HttpError 400 for a value that is neither, such as the `undefined` or `None` of an unset variable
+ */
+export function isSwitchedOn(params: Params, name: string): boolean {
+  if (!params.has(name)) return false
+  const value = params.get(name).toLowerCase()
+  if (!ON.has(value) && !OFF.has(value)) throw new HttpError(400, `Invalid ${name}: use true or false`)
+  return ON.has(value)
+}

@@ -42,7 +42,7 @@ import {
   refusePartition,
 } from '../../framework/exchange.ts'
 import { COLLECTION, compactDocument, withCollection } from '../../framework/lists.ts'
-import { token } from '../../framework/options.ts'
+import { isSwitchedOn, token } from '../../framework/options.ts'
 import {
   authorizer,
   mayRead,
@@ -164,7 +164,7 @@ export async function join(exchange: Exchange): Promise<HttpResponse> {
   refusePartition(exchange)
   const { rest, params, backend } = exchange
   await permitAgent(exchange, 'write')
-  await backend.self.join(rest, params.get('wan') === '' ? 'lan' : 'wan')
+  await backend.self.join(rest, params.get('wan') !== '' && isSwitchedOn(params, 'wan') ? 'wan' : 'lan')
   return done()
 }
 
@@ -172,7 +172,7 @@ export async function forceLeave(exchange: Exchange): Promise<HttpResponse> {
   refusePartition(exchange)
   const { rest, params, backend } = exchange
   await permit(exchange, 'operator', 'write')
-  await backend.self.forceLeave(rest, params.has('prune'), params.has('wan') ? 'wan' : undefined)
+  await backend.self.forceLeave(rest, isSwitchedOn(params, 'prune'), isSwitchedOn(params, 'wan') ? 'wan' : undefined)
   return done()
 }
 

@@ -42,8 +42,13 @@ async function permitReload(exchange: Exchange): Promise<void> {
   }
 }
 
+/** Ignored like other unknown parameters, these would take out the node instead of one service. */
+const SERVICE_PARAMS = ['service', 'service-id', 'service_id']
+
 export async function nodeMaintenance(exchange: Exchange): Promise<HttpResponse> {
   const enable = readEnable(exchange)
+  if (SERVICE_PARAMS.some((name) => exchange.params.has(name)))
+    throw new HttpError(400, 'This request is for the whole node: for a service, use /v1/agent/service/maintenance/ID')
   authorizeCheckIds(await authorizer(exchange), exchange.backend.self, [NODE_MAINTENANCE])
   return maintain(exchange, '', enable)
 }

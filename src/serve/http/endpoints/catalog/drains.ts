@@ -17,6 +17,7 @@ import { consistencyOf, datacenter, quoteGo, readOptions, token } from '../../fr
 import { callRpc } from '../../framework/read.ts'
 
 const NAMED_MAX = 10
+const SELECTORS = ['Node', 'ServiceName', 'ServiceID', 'Tag'] as const
 const TEXTS = { Node: text, ServiceName: text, ServiceID: text, Tag: text, Reason: text, Author: text }
 const durationOrDays: typeof duration = (value, at) => {
   const ms = typeof value === 'string' && value.endsWith('d') ? parseAge(value) : undefined
@@ -42,6 +43,10 @@ export function drains(exchange: Exchange): HttpResponse | Promise<HttpResponse>
 
 async function start(exchange: Exchange): Promise<HttpResponse> {
   const given = await readJson(exchange, drainOrder, (reason) => badRequest(`Request decode failed: ${reason}`))
+  // A listed drain of a node has this form, so a program may send it back.
+  const isOfNode = given?.ServiceName === '' && given.ServiceID === ''
+  const empty = isOfNode ? undefined : SELECTORS.find((field) => given?.[field] === '')
+  if (empty !== undefined) throw badRequest(`${empty} is empty. To select by the other fields only, omit it`)
   const order: DrainOrder = { ...NO_DRAIN_ORDER, ...given }
   const problem = drainOrderError(order)
   if (problem !== undefined) throw new HttpError(400, problem)

@@ -23,7 +23,7 @@ import { confirmFeature } from '../../framework/confirm.ts'
 import { badRequest } from '../../framework/errors.ts'
 import { json, jsonCompact, plain, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
-import { quoteGo, type ReadOptions, readOptions } from '../../framework/options.ts'
+import { isSwitchedOn, quoteGo, type ReadOptions, readOptions } from '../../framework/options.ts'
 import type { Params } from '../../framework/params.ts'
 import { callRpc } from '../../framework/read.ts'
 import { refuseMisplaced } from './misplaced.ts'
@@ -79,10 +79,10 @@ export async function restoreKeys(exchange: RpcExchange): Promise<HttpResponse> 
   const { Datacenter, Token } = readOptions(exchange)
   refuseNamespace(exchange)
   refuseMisplaced(exchange, 'restore')
-  const Recurse = isSet(params, 'recurse')
+  const Recurse = isSwitchedOn(params, 'recurse')
   requireKey(Key, Recurse)
-  const args = { Datacenter, Token, ...pointIn(params), Key, Recurse, DryRun: isSet(params, 'dry-run') }
-  const reply = await exchange.call('KVS.Restore', { ...args, SkipExcluded: isSet(params, 'skip-excluded') })
+  const args = { Datacenter, Token, ...pointIn(params), Key, Recurse, DryRun: isSwitchedOn(params, 'dry-run') }
+  const reply = await exchange.call('KVS.Restore', { ...args, SkipExcluded: isSwitchedOn(params, 'skip-excluded') })
   const { Gone, Conflict, Index, Created, Updated, Deleted, Changes, Skipped } = reply
   if (Gone !== null) return goneResponse(Gone)
   if (Conflict !== '') return confirm(plain(409, Conflict))
@@ -97,7 +97,7 @@ export async function purgeHistory(exchange: RpcExchange): Promise<HttpResponse>
   const { Datacenter, Token } = readOptions(exchange)
   refuseNamespace(exchange)
   refuseMisplaced(exchange, 'other')
-  const Recurse = isSet(params, 'recurse')
+  const Recurse = isSwitchedOn(params, 'recurse')
   requireKey(Key, Recurse)
   const purged = await exchange.call('KVS.Purge', { Datacenter, Token, Key, Recurse })
   return confirm(jsonCompact(exchange, `{"Purged":${purged}}`))
@@ -180,13 +180,6 @@ function ageIn(params: Params): number {
   const nanos = parseGoDuration(params.get('age'))
   if (nanos === undefined || nanos < 0) throw badRequest('Invalid age: use a duration such as 24h')
   return Math.ceil(nanos / NANOS_PER_MS)
-}
-
-/** Unlike Consul's flags, those that widen a write or skip it are not set by `=false`. */
-function isSet(params: Params, name: string): boolean {
-  const value = params.get(name)
-  if (!['', 'true', '1', 'false', '0'].includes(value)) throw badRequest(`Invalid ${name}: use true or false`)
-  return params.has(name) && value !== 'false' && value !== '0'
 }
 
 function refuseWith(params: Params, name: string, others: readonly string[]): void {

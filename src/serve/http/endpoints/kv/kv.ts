@@ -8,7 +8,7 @@ import { kvJson } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { json, jsonWithMeta, pushMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
-import { type ReadOptions, readOptions, requireUint64 } from '../../framework/options.ts'
+import { isSwitchedOn, type ReadOptions, readOptions, requireUint64 } from '../../framework/options.ts'
 import { NO_PARAMS } from '../../framework/params.ts'
 import { callRpc } from '../../framework/read.ts'
 import { confirmExpiry, parseExpireAfter } from './expiry.ts'
@@ -138,11 +138,12 @@ function remove(exchange: RpcExchange, { Datacenter, Token }: ReadOptions): Prom
   const { params } = exchange
   refuseNamespace(exchange)
   refuseMisplaced(exchange, 'kv')
-  rejectConflictingFlags(exchange, ['recurse', 'cas'])
+  const recurse = isSwitchedOn(params, 'recurse')
+  if (recurse) rejectConflictingFlags(exchange, ['recurse', 'cas'])
   if (params.has('expire-after')) throw new HttpError(400, 'expire-after is valid only for PUT')
   let Op: KVOp = 'delete'
   const DirEnt = entryFor(exchange.rest)
-  if (params.has('recurse')) Op = 'delete-tree'
+  if (recurse) Op = 'delete-tree'
   else requireKey(exchange)
   if (params.has('cas')) {
     DirEnt.ModifyIndex = Number(requireUint64(params.get('cas')))

@@ -160,6 +160,8 @@ function convert(exchange: Exchange, input: readonly Partial<OpBody>[]): { ops: 
 }
 
 function kvOf({ context }: Exchange, input: Partial<KVOpBody>): NonNullable<TxnOp['KV']> {
+  if (input.Verb === 'delete-tree' && input.Key === undefined)
+    throw new HttpError(400, 'delete-tree needs a Key: the prefix, or "" for all keys')
   const Key = input.Key ?? ''
   const Value = input.Value ?? null
   const size = Value?.length ?? 0

@@ -2,7 +2,7 @@
 import { quoteGo } from '../../../../base/go/quote.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import type { MeshGatewayConfig } from '../../../../model/catalog/catalog.ts'
-import { type ConfigEntry, isConfigKind } from '../../../../model/config-entries/config-entry.ts'
+import { type ConfigEntry, isConfigKind, MESH_NAME } from '../../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../../model/errors.ts'
 import type { DiscoveryChainResponse } from '../../../../model/mesh/discovery-chain.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
@@ -34,15 +34,22 @@ export async function applyConfig(exchange: RpcExchange): Promise<HttpResponse> 
   const requested = await computeFromBody(exchange, () => decodeEntry(body, found))
   limitEntryValues(requested)
   refuseNamespace(exchange)
-  const cas = exchange.params.get('cas')
-  const Entry = cas === '' ? requested : ({ ...requested, ModifyIndex: Number(requireUint64(cas)) } as ConfigEntry)
+  const cas = readCas(exchange)
+  const Entry = cas === undefined ? requested : ({ ...requested, ModifyIndex: cas } as ConfigEntry)
   const applied = await exchange.call('ConfigEntry.Apply', {
     Datacenter: exchange.backend.self.datacenter,
     Token: token(exchange),
-    Op: cas === '' ? 'upsert' : 'upsert-cas',
+    Op: cas === undefined ? 'upsert' : 'upsert-cas',
     Entry,
   })
   return json(exchange, String(applied))
+}
+
+/** Consul takes an empty `cas` for none, and writes unconditionally. */
+function readCas({ params }: RpcExchange): number | undefined {
+  if (!params.has('cas')) return undefined
+  if (params.get('cas') === '') throw badRequest('Invalid cas: expected a ModifyIndex')
+  return Number(requireUint64(params.get('cas')))
 }
 
 export function config(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
@@ -74,16 +81,20 @@ function readConfig(exchange: RpcExchange): HttpResponse | Promise<HttpResponse>
 async function deleteConfig(exchange: RpcExchange): Promise<HttpResponse> {
   const [kind, name] = pathParts(exchange)
   if (name === undefined) throw new HttpError(404, 'Must provide both a kind and name to delete')
+  // Normalization would turn these names into that of the kind's only entry.
+  if (kind === 'proxy-defaults' && name === '') throw badRequest('Must provide both a kind and name to delete')
+  if (kind === 'mesh' && name.toLowerCase() !== MESH_NAME)
+    throw badRequest(`invalid name (${quoteGo(name)}), only "${MESH_NAME}" is supported`)
   refuseNamespace(exchange)
-  const cas = exchange.params.get('cas')
+  const cas = readCas(exchange)
   const pending = exchange.call('ConfigEntry.Delete', {
     Datacenter: exchange.backend.self.datacenter,
     Token: token(exchange),
-    Op: cas === '' ? 'delete' : 'delete-cas',
-    Entry: { ...emptyEntry(kind, name), ModifyIndex: cas === '' ? 0 : Number(requireUint64(cas)) },
+    Op: cas === undefined ? 'delete' : 'delete-cas',
+    Entry: { ...emptyEntry(kind, name), ModifyIndex: cas ?? 0 },
   })
   const { Deleted } = await (isConfigKind(kind) ? pending : pending.catch(rethrowAsBadRequest))
-  return json(exchange, cas === '' ? '{}' : String(Deleted))
+  return json(exchange, cas === undefined ? '{}' : String(Deleted))
 }
 
 /**
