@@ -86,7 +86,7 @@ test('leaving ends the wait', () => {
   assert.deepEqual([answer(), agent.ask(register('b'))()], ['ok', 'ok'])
 })
 
-for (const code of ['no-servers', 'retry-later', 'memory-full', 'disk-full', 'refused', 'acl-not-found'] as const) {
+for (const code of ['no-servers', 'retry-later', 'disk-full', 'refused', 'acl-not-found'] as const) {
   test(`while every write fails (${code}), a registration succeeds and is synced later`, () => {
     const agent = new Agent()
     const answer = agent.ask(register('a'))
@@ -95,6 +95,18 @@ for (const code of ['no-servers', 'retry-later', 'memory-full', 'disk-full', 're
     assert.ok(agent.wake().settle().catalog.services.has('a'))
   })
 }
+
+test('servers at their memory limit undo a registration, but not maintenance mode', () => {
+  const agent = new Agent()
+  const registered = agent.ask(register('a'))
+  agent.fail('memory-full', /"Service":"a"/)
+  assert.equal(registered(), 'memory-full')
+  assert.ok(!agent.wake().settle().catalog.services.has('a'))
+  const maintained = agent.ask({ kind: 'maintain', service: 'web', enable: true, reason: '', token: 'app' })
+  agent.fail('memory-full', /_service_maintenance/)
+  assert.equal(maintained(), 'ok')
+  assert.ok(agent.wake().settle().catalog.checks.has('_service_maintenance:web'))
+})
 
 test('an unknown error is a refusal if it hits only this write, and hits it again', () => {
   const agent = new Agent()

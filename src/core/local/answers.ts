@@ -10,7 +10,7 @@ import { isScannable } from '../../base/invariants.ts'
 import { fold } from '../../base/text/text.ts'
 import type { Instant } from '../../base/text/units.ts'
 import { earliest } from './checks.ts'
-import type { LocalContext, Refusal } from './messages.ts'
+import type { LocalContext, LocalRequest, Refusal } from './messages.ts'
 import { type Ids, overlap } from './state.ts'
 import type { UndoLog } from './undo.ts'
 
@@ -25,6 +25,7 @@ interface Request {
   changed: Ids
   deadline: Instant
   isStored: boolean
+  registersService: boolean
   /** Whether the current run includes its changes. */
   isPlanned: boolean
   refusal?: Refusal
@@ -47,8 +48,9 @@ export class Answers {
     this.#rollBack = rollBack
   }
 
-  add(now: Instant, ticket: number, changed: Ids, waits: boolean): void {
-    const request = { changed, deadline: now + WAIT_MS_MAX, isStored: false, isPlanned: false }
+  add(now: Instant, { ticket, kind }: LocalRequest, changed: Ids, waits: boolean): void {
+    const registersService = kind === 'register-service'
+    const request = { changed, deadline: now + WAIT_MS_MAX, isStored: false, registersService, isPlanned: false }
     this.#requests.set(ticket, request)
     if (waits) this.#waiting.set(ticket, request)
   }
@@ -73,12 +75,14 @@ export class Answers {
 
   /**
    * Rolls a request back. It waits for one more run, which takes any accepted part of it out of the catalog.
-   * @returns the entries concerned, or undefined if it no longer waits
+   * @returns the entries concerned, or undefined if it no longer waits or is kept
    */
   refuse(ticket: number, { code, message }: Refusal): Ids | undefined {
     const request = this.#waiting.get(ticket)
     if (request === undefined) return undefined
-    request.refusal ??= { code: code === 'too-large' ? code : 'bad-request', message }
+    // A reload, maintenance mode or a failing check must take effect although the servers are full.
+    if (code === 'memory-full' && !request.registersService) return undefined
+    request.refusal ??= { code: code === 'too-large' || code === 'memory-full' ? code : 'bad-request', message }
     request.isPlanned = false
     const { services, checks } = this.#rollBack(ticket)
     for (const id of services) request.changed.services.add(id)

@@ -264,7 +264,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
     addSubject(changed, request)
     // A request that repeats one in progress promises the same.
     const waits = hasChanged || (this.#sync.isSending(changed) && !this.#answers.isOutage(now))
-    this.#answers.add(now, ticket, changed, waits && this.#sync.isRunning)
+    this.#answers.add(now, request, changed, waits && this.#sync.isRunning)
     this.#effects.push({ kind: 'done', ticket })
   }
 

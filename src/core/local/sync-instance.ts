@@ -95,7 +95,7 @@ export class InstanceSync {
         return
       }
       writes.refuse((service ?? batch.checks[0]!).ticket, failure)
-    }
+    } else if (failure.cause === 'full') writes.refuse(service?.ticket, failure)
     // If the catalog has the service from earlier, its health must stay current.
     const mayBeListed = failure.cause !== 'denied' || state.listed.serviceName(id) !== undefined
     if (service !== undefined && mayBeListed) yield* this.#send({ ...batch, hasService: false })
