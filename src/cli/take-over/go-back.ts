@@ -83,7 +83,7 @@ export async function goBack(
       const servers = getsState ? (await health.get()).servers : undefined
       if (servers !== undefined) {
         const cluster = await findCluster(record, await loadAgentConfig(launch, user, session.host), servers)
-        if (!isDryRun) await retire(session, cluster, servers)
+        await (isDryRun ? checkRetirement(cluster, servers) : retire(session, cluster, servers))
       }
     }
     if (isDryRun) {
@@ -200,6 +200,13 @@ async function findCluster(record: TakeOverRecord, config: RuntimeConfig, server
   if (config.bootstrap || addresses.every((address) => address === servers.self))
     throw new Error('with empty data this server would found a new cluster: use -data=old, or a snapshot')
   return { source, addresses }
+}
+
+async function checkRetirement({ source, addresses }: Cluster, servers: Servers): Promise<void> {
+  if (!addresses.includes(servers.self)) return
+  await servers.confirmLeader(source).catch((error: unknown) => {
+    throw new Error(`this server could not be removed from the Raft peers, which needs a leader: ${messageOf(error)}`)
+  })
 }
 
 /** Takes the server out of the Raft configuration, so that it comes back as a new one, which has promised nothing. */

@@ -123,6 +123,13 @@ export class Servers {
     await this.#call(this.self, 'Operator.TransferLeader', { ...this.#credentials, ID: '' }, WRITE_TIMEOUT_MS)
   }
 
+  /** Rejects unless the server at that address knows a leader, and that server agrees. */
+  async confirmLeader(at: string): Promise<void> {
+    const leader = await this.#call(at, 'Status.Leader', {})
+    if (leader === '' || (await this.#call(leader, 'Status.Leader', {})) !== leader)
+      throw new Error('No cluster leader')
+  }
+
   /** Removes this server from the Raft configuration. */
   async removeSelf(at: string): Promise<void> {
     const args = { ...this.#credentials, Address: this.self, ID: '' }
