@@ -64,6 +64,26 @@ test("a key of another use is refused with Consul's messages, and the advice rem
   }
 })
 
+test('a command that cannot start is a failure, and one that fails only with -child-exit-code', async () => {
+  const codeOf = async (...args: string[]) => (await lock(...args)).code
+  assert.equal(await codeOf('-shell=false', 'start', '/no/such/program'), 1)
+  assert.equal(await codeOf('start', '/no/such/program 2>/dev/null'), 1)
+  assert.equal(await codeOf('-child-exit-code', '-shell=false', 'start', '/no/such/program'), 2)
+  assert.equal(await codeOf('start', 'exit 3'), 0)
+})
+
+test("a lost lock is a failure, and the session's name has no word of the command", async () => {
+  const { kv, session } = client()
+  const result = lock('lost', 'PASSWORD=canary exec sleep 600')
+  let read = await kv.get('lost/.lock')
+  while (!read.value?.Session) read = await kv.get('lost/.lock', { index: read.meta.index })
+  const { value: holder } = await session.info(read.value.Session)
+  await session.destroy(holder!.ID)
+  const { code, err } = await result
+  assert.deepEqual([code, holder!.Name], [1, "Consul lock at 'lost'"])
+  assert.match(err, /terminated because the lock was lost/)
+})
+
 test('an error names the step that failed', async () => {
   const { env } = await cannedAgent({
     'GET /v1/agent/self': { body: {} },

@@ -19,18 +19,20 @@ import { conflictAdvice } from '../lock-advice.ts'
 import { joinPath, makeLock } from '../locking.ts'
 
 const MONITOR_RETRY = 3
+/** A POSIX shell's exit codes for a program that is not executable, and one that does not exist. */
+const SHELL_START_FAILURES = [126, 127]
 
 export const commands = {
   lock: command({
     usage: 'consul lock [options] prefix child...',
     about:
-      'Acquires a lock at a KV prefix, runs a command while holding it, and then releases it. If the lock is lost, the command receives SIGTERM, and SIGKILL after a grace period. The variable CONSUL_LOCK_FENCING_TOKEN gives the command a number that rises with each holder.',
+      'Acquires a lock at a KV prefix, runs a command while holding it, and then releases it. If the lock is lost, the command receives SIGTERM, and SIGKILL after a grace period, and the exit code is 1. The variable CONSUL_LOCK_FENCING_TOKEN gives the command a number that rises with each holder.',
     flags: [
       ...HTTP_FLAGS,
       boolFlag('child-exit-code', 'Exit with 2 when the command failed.'),
       intFlag('monitor-retry', 'Number of consecutive errors to retry while monitoring the lock, one per second.', '3'),
       intFlag('n', 'Maximum number of concurrent holders. More than one creates a semaphore.', '1'),
-      stringFlag('name', "Name of the lock's session. Derived from the command by default."),
+      stringFlag('name', "Name of the lock's session. Derived from the prefix by default."),
       boolFlag('pass-stdin', 'Pass standard input to the command.'),
       boolFlag('shell', 'Run the command in a shell, which the SHELL environment variable can override.', 'true'),
       durationFlag('timeout', 'Maximum time to wait for the lock, such as "1s" or "3h". 0 waits forever.'),
@@ -63,7 +65,8 @@ export const commands = {
           limit,
           timeoutMs: timeoutMs === 0 ? undefined : timeoutMs,
           monitorRetries,
-          sessionName: flags.name || `Consul lock for '${child.join(' ')}' at '${prefix}'`.toWellFormed(),
+          // Others can read the name, and any word of the command may be a password.
+          sessionName: flags.name || `Consul lock at '${prefix}'`.toWellFormed(),
           shell: flags.shell ?? true,
           passStdin: flags['pass-stdin'] ?? false,
           childExitCode: flags['child-exit-code'] ?? false,
@@ -135,9 +138,9 @@ async function runWithLock(
     return 1
   }
   if (held === null) return fail(io, 'Shutdown triggered or timeout during lock acquisition')
-  let code = 0
-  if (signal.aborted) io.err('Shutdown triggered during lock acquisition')
-  else code = await runGuarded(io, options, { held, job, shutdown: signal, logVerbose })
+  const code = signal.aborted
+    ? fail(io, 'Shutdown triggered during lock acquisition')
+    : await runGuarded(io, options, { held, job, shutdown: signal, logVerbose })
   try {
     await held.release()
   } catch (error) {
@@ -168,14 +171,16 @@ async function runGuarded(io: Io, options: LockCommandOptions, run: Run): Promis
     io.err(`Warning: the command will keep running if this process is killed, because the watchdog failed: ${reason}`),
   )
   const child = await startJob(io, options, run, watchdog)
-  const hasFailed = child === undefined || (await superviseJob(io, child, run))
+  const outcome = child === undefined ? 'not-started' : await superviseJob(io, child, options, run)
   if (await watchdog.dismiss()) {
     // The watchdog may not have finished.
     if (child !== undefined) await terminateChild(child)
     const seconds = SILENCE_MS_MAX / 1000
     return fail(io, `The command was terminated because this process was stopped or stalled for ${seconds}s`)
   }
-  return hasFailed && options.childExitCode ? 2 : 0
+  if (outcome === 'lock-lost') return fail(io, 'The command was terminated because the lock was lost')
+  if (outcome !== 'done' && options.childExitCode) return 2
+  return outcome === 'not-started' ? 1 : 0
 }
 
 /** @returns undefined if the command cannot be started */
@@ -204,8 +209,15 @@ async function startJob(
   }
 }
 
-/** @returns whether the command failed without being terminated by this process */
-async function superviseJob(io: Io, child: Child, { held, job, shutdown, logVerbose }: Run): Promise<boolean> {
+/** A command that was terminated for a requested shutdown is `done`. */
+type Outcome = 'done' | 'failed' | 'not-started' | 'lock-lost'
+
+async function superviseJob(
+  io: Io,
+  child: Child,
+  { shell }: LockCommandOptions,
+  { held, job, shutdown, logVerbose }: Run,
+): Promise<Outcome> {
   const reportFailure = (failure: string) => io.err(`Error running handler: ${failure}`)
   job.child = child
   const first = await Promise.race([
@@ -220,7 +232,7 @@ async function superviseJob(io: Io, child: Child, { held, job, shutdown, logVerb
   if (first.kind !== 'ended') {
     logVerbose(first.kind === 'lost' ? 'Lock lost, killing child' : 'Shutdown triggered, killing child')
     await terminateChild(child, logVerbose, reportFailure)
-    return false
+    return first.kind === 'lost' ? 'lock-lost' : 'done'
   }
   const { code, signal } = first.status
   // A shell that traps the signal, or whose last command died of it, reports it in its exit code.
@@ -232,5 +244,6 @@ async function superviseJob(io: Io, child: Child, { held, job, shutdown, logVerb
   const failure = exitError(first.status)
   if (failure !== undefined) reportFailure(failure)
   logVerbose('Child terminated, releasing lock')
-  return failure !== undefined
+  if (shell && SHELL_START_FAILURES.includes(code ?? 0)) return 'not-started'
+  return failure === undefined ? 'done' : 'failed'
 }
