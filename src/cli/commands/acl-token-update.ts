@@ -1,7 +1,6 @@
 /**
- * `consul acl token update`: replaces or extends a token's policies, roles and identities. As in Consul, omitted
- * identities are removed, while omitted policies, templated policies and roles are kept. An update that only relabels
- * the token keeps its identities, unlike in Consul.
+ * `consul acl token update`: replaces or extends a token's policies, roles and identities. What the flags do not mention
+ * is kept, whereas Consul removes the identities.
  */
 
 import type { AclToken } from '../../api/endpoints/acl.ts'
@@ -34,7 +33,7 @@ const MERGE_FLAGS = {
 } as const
 type MergeFlag = keyof typeof MERGE_FLAGS
 
-type GrantFlags = Partial<Record<MergeFlag, boolean>> & {
+type GrantFlags = Partial<Record<MergeFlag | 'remove-identities', boolean>> & {
   [Name in Grant | `append-${Grant}`]?: string[]
 }
 type Grant = 'policy-id' | 'policy-name' | 'role-id' | 'role-name' | 'service-identity' | 'node-identity'
@@ -42,7 +41,7 @@ type Grant = 'policy-id' | 'policy-name' | 'role-id' | 'role-name' | 'service-id
 export const update = command({
   usage: 'consul acl token update [options]',
   about:
-    'Updates a token. The given policies, roles and identities replace the existing ones; the -append flags add to them instead. Service and node identities that are not specified are removed, unless the matching -append flag is used, or only -description or -name is given. Whatever is removed is named on standard error.',
+    'Updates a token. The given policies, roles and identities replace the existing ones; the -append flags add to them instead. What is not specified is kept. Whatever is removed is named on standard error.',
   flags: [
     ...ALL_HTTP_FLAGS,
     ...grantFlags('token'),
@@ -59,6 +58,7 @@ export const update = command({
     stringsFlag('append-service-identity', 'Service identity to add to the token. May be repeated.'),
     stringFlag('description', 'Description of the token.'),
     stringFlag('name', 'Name of the token.'),
+    boolFlag('remove-identities', 'Remove the service identities and the node identities, unless a flag names some.'),
     boolFlag(
       'merge-node-identities',
       'Deprecated: use -append-node-identity. Adds the given node identities instead of replacing the existing ones.',
@@ -90,7 +90,7 @@ export const update = command({
         Name: flags.name || before.Name,
         Description: flags.description || before.Description,
         ...(await updatedLinks(consul, before, flags)),
-        ...(onlyRelabels(flags) ? {} : updatedIdentities(before, flags)),
+        ...updatedIdentities(before, flags),
         TemplatedPolicies: updatedTemplates(io, flags, before.TemplatedPolicies),
       }
       const after = await withContext(`Failed to update token ${accessor}`, tokens.update(accessor, request))
@@ -102,14 +102,6 @@ export const update = command({
     })
   },
 })
-
-/** The flags that change what the token may do. */
-const GRANT_FLAG = /policy|policies|role|identity|identities|^var$/
-
-function onlyRelabels(flagValues: { description?: string; name?: string }): boolean {
-  const given = Object.entries<unknown>(flagValues).filter(([, value]) => value !== undefined && value !== false)
-  return (flagValues.description ?? flagValues.name) !== undefined && !given.some(([name]) => GRANT_FLAG.test(name))
-}
 
 /** One line for each thing that the token is granted. */
 function grantsOf({ Policies, Roles, ServiceIdentities, NodeIdentities, TemplatedPolicies }: AclToken): string[] {
@@ -176,10 +168,12 @@ async function updatedLinks(consul: Consul, before: AclToken, flagValues: GrantF
 function updatedIdentities(before: AclToken, flagValues: GrantFlags) {
   const services = serviceIdentities(flagValues['append-service-identity'] ?? flagValues['service-identity'])
   const nodes = nodeIdentities(flagValues['append-node-identity'] ?? flagValues['node-identity'])
-  const keepsServices = flagValues['merge-service-identities'] || flagValues['append-service-identity'] !== undefined
-  const keepsNodes = flagValues['merge-node-identities'] || flagValues['append-node-identity'] !== undefined
+  const keeps = (kind: 'service' | 'node') =>
+    flagValues[`merge-${kind}-identities`] ||
+    flagValues[`append-${kind}-identity`] !== undefined ||
+    (flagValues[`${kind}-identity`] === undefined && !flagValues['remove-identities'])
   return {
-    ServiceIdentities: keepsServices ? mergeServiceIdentities(before.ServiceIdentities, services) : services,
-    NodeIdentities: keepsNodes ? mergeNodeIdentities(before.NodeIdentities, nodes) : nodes,
+    ServiceIdentities: keeps('service') ? mergeServiceIdentities(before.ServiceIdentities, services) : services,
+    NodeIdentities: keeps('node') ? mergeNodeIdentities(before.NodeIdentities, nodes) : nodes,
   }
 }

@@ -31,7 +31,9 @@ const EXPLAINED: readonly [line: RegExp, why: string][] = [
 ]
 
 async function runInProcess({ args, input, env }: CliCommand, agent: AgentProcess): Promise<Outcome> {
-  const { code, out, err } = await run(args, {
+  // Consul removes the identities that an update does not mention.
+  const isTokenUpdate = args.slice(0, 3).join(' ') === 'acl token update'
+  const { code, out, err } = await run(isTokenUpdate ? [...args, '-remove-identities'] : args, {
     stdin: input,
     env: { CONSUL_HTTP_ADDR: `127.0.0.1:${agent.ports.http}`, ...env },
   })
