@@ -2,15 +2,19 @@
 import type { CheckDefinition } from '../api/endpoints/agent.ts'
 import { formatGoDuration } from '../base/go/duration.ts'
 import type { FlagValues } from '../base/go/flags.ts'
-import { durationFlag, namedFlag } from './flag-kinds.ts'
+import { durationFlag } from './flag-kinds.ts'
 
 const INTERVAL_DEFAULT = '10s'
 
+function probeFlag<const Name extends string>(name: Name, valueName: string, help: string) {
+  return { name, kind: 'strings', valueName, help: `${help} May be repeated.` } as const
+}
+
 export const CHECK_FLAGS = [
-  namedFlag('check-grpc', 'address', 'Add a check that calls the gRPC health service at host:port[/service].'),
-  namedFlag('check-http', 'url', 'Add a check that passes while this URL responds with a status of 2xx.'),
+  probeFlag('check-grpc', 'address', 'Add a check that calls the gRPC health service at host:port[/service].'),
+  probeFlag('check-http', 'url', 'Add a check that passes while this URL responds with a status of 2xx.'),
   durationFlag('check-interval', 'Time between two runs of an HTTP, TCP or gRPC check.', INTERVAL_DEFAULT),
-  namedFlag('check-tcp', 'address', 'Add a check that passes while host:port accepts connections.'),
+  probeFlag('check-tcp', 'address', 'Add a check that passes while host:port accepts connections.'),
   durationFlag('check-timeout', 'Time after which an HTTP, TCP or gRPC check fails without a response.', '10s'),
   durationFlag(
     'check-ttl',
@@ -34,12 +38,12 @@ export function checksOfFlags(flags: FlagValues<typeof CHECK_FLAGS>): CheckDefin
     if (nanos !== undefined && nanos <= 0) throw new RangeError(`-${name} must be positive`)
     return nanos === undefined ? undefined : formatGoDuration(nanos)
   })
-  const probes = PROBES.flatMap(([name, field, form, expected]): CheckDefinition[] => {
-    const target = flags[name]
-    if (target === undefined) return []
-    if (!form.test(target)) throw new RangeError(`-${name} takes ${expected}`)
-    return [{ [field]: target, Interval: interval ?? INTERVAL_DEFAULT, ...(Timeout && { Timeout }) }]
-  })
+  const probes = PROBES.flatMap(([name, field, form, expected]) =>
+    [...new Set(flags[name])].map((target): CheckDefinition => {
+      if (!form.test(target)) throw new RangeError(`-${name} takes ${expected}`)
+      return { [field]: target, Interval: interval ?? INTERVAL_DEFAULT, ...(Timeout && { Timeout }) }
+    }),
+  )
   const setting = PROBE_SETTINGS.find((name) => flags[name] !== undefined)
   if (setting !== undefined && probes.length === 0)
     throw new RangeError(`-${setting} requires -check-http, -check-tcp or -check-grpc`)

@@ -15,10 +15,19 @@ interface AgentOptions extends Pick<ConnectOptions, 'keepAlive' | 'intercept'> {
   onlyService?: string | undefined
 }
 
+/** What a command can say about results that ACLs have filtered. */
+export interface Filtering {
+  /** For a command that runs for a long time. Any other gets the warning when it ends. */
+  warn(): Promise<void>
+  /** For an empty result. @returns true after printing an error: the token may not read it, and the command must fail */
+  isHidden(): Promise<boolean>
+}
+
+type Action = (consul: Consul, filtering: Filtering) => Promise<number>
+
 /**
  * Runs `action` with an API client. On failure, prints the error to stderr and returns exit code 1. Warns if ACLs
  * have filtered a result, unless the command has succeeded in a write.
- * @param action may call `warnIfFiltered` if it runs for a long time
  * @param errorPrefix prefix for errors of `action`; "" for none
  * @param connectErrorPrefix prefix for errors in creating the client
  */
@@ -26,7 +35,7 @@ export async function withAgent(
   io: Io,
   flags: HttpFlagValues,
   errorPrefix: string,
-  action: (consul: Consul, warnIfFiltered: () => Promise<void>) => Promise<number>,
+  action: Action,
   connectErrorPrefix = 'Error connecting to Consul agent',
   options: AgentOptions = {},
 ): Promise<number> {
@@ -38,23 +47,26 @@ export async function withAgent(
   } catch (error) {
     return fail(io, `${connectErrorPrefix}: ${messageOf(error)}`)
   }
-  const warnIfFiltered = () => observer.reportFiltered(consul, onlyService)
+  const filtering: Filtering = {
+    warn: () => observer.reportFiltered(consul, onlyService),
+    isHidden: () => observer.reportHidden(consul, onlyService),
+  }
   let code = 1
   try {
-    code = await action(consul, warnIfFiltered)
+    code = await action(consul, filtering)
   } catch (error) {
     const reason = isShapeError(error) ? UNEXPECTED_RESPONSE : messageOf(error)
     io.err(errorPrefix === '' ? reason : `${errorPrefix}: ${reason}`)
   }
   if (code !== 0) observer.reportFailure()
   const mayLackResults = code !== 0 || !(looksUp || observer.hasWritten())
-  if (mayLackResults && !ignoresFiltering) await warnIfFiltered()
+  if (mayLackResults && !ignoresFiltering) await filtering.warn()
   return code
 }
 
 /** Returns a `withAgent` for commands that have their own prefix for errors in creating the client. */
 export function withConnectError(connectErrorPrefix: string) {
-  return (io: Io, flags: HttpFlagValues, errorPrefix: string, action: (consul: Consul) => Promise<number>) =>
+  return (io: Io, flags: HttpFlagValues, errorPrefix: string, action: Action) =>
     withAgent(io, flags, errorPrefix, action, connectErrorPrefix)
 }
 

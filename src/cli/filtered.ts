@@ -27,6 +27,23 @@ const ONE_SERVICE = /^(?:catalog\/service|health\/(?:service|checks|connect))\/(
 /** The command has done its work, so it does not wait long for an explanation. */
 const AUTHORIZE_MS = 2000
 
+/** Whether the read has its own selection, which may be what left the result empty although it is flagged. */
+const SELECTS = /[?&](?:filter|node-meta|tag|passing)=/
+
+/**
+ * For a command whose result is empty.
+ * @returns an error message if the token may not read what was asked for, so that "none" would be a guess
+ */
+export async function hiddenError(
+  consul: Consul,
+  read: SuspectRead,
+  onlyService?: string,
+): Promise<string | undefined> {
+  if (read.hasToken && SELECTS.test(read.url)) return undefined
+  const warning = await filteredWarning(consul, read, onlyService)
+  return warning?.replace(/^Warning:/, 'Error: nothing is visible:')
+}
+
 /**
  * @param onlyService the one service that the command shows of the list, whose flag also covers the others
  * @returns a warning, or undefined if nothing is missing

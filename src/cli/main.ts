@@ -9,12 +9,13 @@
 import { escapeControlsInLines } from '../base/text/controls.ts'
 import { inheritance, recordInheritance } from '../host/process/inheritance.ts'
 import { writeToWindowsConsole } from '../host/process/platform/console.ts'
-import { isLinux } from '../host/process/platform/os.ts'
+import { isLinux, isWindows } from '../host/process/platform/os.ts'
 import { ignoreSignals, UNUSED_SIGNALS } from '../host/process/platform/signals.ts'
 import { enlargeThreadPool } from '../host/process/thread-pool.ts'
 import { tuneV8AfterStart } from '../host/process/v8-flags.ts'
 import { type Command, fail, type Io } from './command.ts'
 import { type Output, type Outputs, queueOutputs } from './output-queue.ts'
+import { withoutSecrets } from './secret-arguments.ts'
 import { makeStatusLine } from './status-line.ts'
 import { TABLE } from './table.ts'
 
@@ -102,10 +103,12 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
   }
   if (invocation.name === 'help' && invocation.argv.length === 0)
     io.out((await import('./help.ts')).commandsByTask(TABLE))
-  // The agent has no unused flags, and must start quickly.
-  if (invocation.name !== 'agent' && invocation.argv.some((word) => word.startsWith('-'))) {
-    const { reportUnusedFlags } = await import('./unused-flags.ts')
-    if (!reportUnusedFlags(io, invocation.name, command, invocation.argv)) return 1
+  // The agent checks its own flags, and must start quickly.
+  if (invocation.name !== 'agent' && invocation.argv.length > 0) {
+    const problem = (await import('./lost-arguments.ts')).lostArgumentError(invocation.name, command, invocation.argv)
+    if (problem !== undefined) return fail(io, problem)
+    if (invocation.argv.some((word) => word.startsWith('-')))
+      (await import('./unused-flags.ts')).warnOfUnusedFlags(io, invocation.name, command, invocation.argv)
   }
   return command.run(io, invocation.argv, async () => {
     io.err(await help())
@@ -239,11 +242,14 @@ function writeAll(fd: 1 | 2, bytes: Uint8Array): boolean {
 
 /**
  * Sets the process name, so that init scripts find it with `pidof`, `pgrep -x` or `ps -C`, and `ps` shows its
- * arguments.
+ * arguments without their secrets.
  */
 function setProcessName(argv: readonly string[]): void {
+  const shown = withoutSecrets(argv)
+  // On macOS a title is slow to set, and on Windows it is that of the console.
+  if (isLinux || (!isWindows && shown.some((word, at) => word !== argv[at])))
+    process.title = ['consul', ...shown].join(' ')
   if (!isLinux) return
-  process.title = ['consul', ...argv].join(' ')
   try {
     writeFileSync('/proc/self/comm', 'consul')
   } catch {

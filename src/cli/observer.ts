@@ -14,6 +14,8 @@ export interface Observer {
   hasWritten(): boolean
   /** Warns, at most once, if a result so far was filtered. */
   reportFiltered(consul: Consul, onlyService?: string): Promise<void>
+  /** For an empty result. @returns whether ACLs are, or may be, the reason, which it has then printed as an error */
+  reportHidden(consul: Consul, onlyService?: string): Promise<boolean>
   /** Names the remedy if the last request received no response. */
   reportFailure(): void
 }
@@ -37,11 +39,13 @@ export function makeObserver(io: Pick<Io, 'err'>): Observer {
 
   function note({ method, url, headers }: ApiRequest, response: ApiResponse): void {
     if (method !== 'GET' || (response.status !== 200 && response.status !== 404)) return
+    // A count only precedes the read of a tree, and is flagged even if no key is hidden.
+    if (/[?&]count=/.test(url)) return
     const hasToken = (headers['X-Consul-Token'] ?? ANONYMOUS_SECRET) !== ANONYMOUS_SECRET
     const isFlagged = response.header('X-Consul-Results-Filtered-By-ACLs') === 'true'
     if (!isFlagged && (hasToken || response.header('X-Consul-Default-ACL-Policy') !== 'deny')) return
     const path = url.split('?', 1)[0]!
-    if (isFlagged || !suspects.get(path)?.isFlagged) {
+    if (!suspects.get(path)?.isFlagged) {
       if (suspects.size < SUSPECTS_MAX || suspects.has(path)) suspects.set(path, { url, isFlagged, hasToken })
     }
   }
@@ -77,6 +81,19 @@ export function makeObserver(io: Pick<Io, 'err'>): Observer {
     },
 
     hasWritten: () => hasWritten,
+
+    async reportHidden(consul, onlyService) {
+      if (suspects.size === 0) return false
+      const { hiddenError } = await import('./filtered.ts')
+      for (const read of [...suspects.values()]) {
+        const error = await hiddenError(consul, read, onlyService)
+        if (error === undefined) continue
+        hasWarned = true
+        io.err(error)
+        return true
+      }
+      return false
+    },
 
     async reportFiltered(consul, onlyService) {
       if (hasWarned || suspects.size === 0) return

@@ -17,9 +17,9 @@ for (const [command, piped, onTerminal] of [
   ['catalog services -tags', `${NAME}      ${NAME}\n`, `${SHOWN}      ${SHOWN}\n`],
   ['kv get -keys', `${NAME}\n`, `${SHOWN}\n`],
   ['kv get -recurse', `${NAME}:1\n2\x1b\n`, `${SHOWN}:1\n2\\u001b\n`],
-  ['kv get a', '1\n2\x1b\n', '1\n2\x1b\n'],
+  ['kv get a', '1\n2\x1b\n', '1\n2\\u001b\n'],
 ] as const) {
-  test(`${command}: only listings on a terminal are escaped`, async () => {
+  test(`${command}: only output to a terminal is escaped`, async () => {
     assert.deepEqual(await run(command.split(' '), { env }), { code: 0, out: piped, err: '' })
     assert.equal((await run(command.split(' '), { env, isTerminal: true })).out, onTerminal)
   })

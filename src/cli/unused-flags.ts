@@ -1,6 +1,6 @@
 /**
- * Finds the flags that one of Proconsul's own commands would not act on. Consul's commands keep its behavior, since a
- * value may look like a flag there, and scripts pass flags that have no effect.
+ * Finds the flags that one of Proconsul's own commands would not act on. Consul's commands stay silent, since
+ * scripts pass flags that have no effect.
  */
 import { parseGoFlags } from '../base/go/flags.ts'
 import type { Command, Io } from './command-types.ts'
@@ -69,21 +69,11 @@ const RESTORE_RULE: Rule = {
 
 const STALE_RULE: Rule = { unused: ['stale'], when: 'on this command', applies: () => true }
 
-/**
- * Warns of the flags that have no effect.
- * @returns false if a flag follows an argument. The command must not run then: it might be `-dry-run`
- */
-export function reportUnusedFlags(io: Io, name: string, command: Command, argv: readonly string[]): boolean {
+export function warnOfUnusedFlags(io: Io, name: string, command: Command, argv: readonly string[]): void {
   const { values: flags, rest: args, errors, help } = parseGoFlags(command.flags, argv)
   // The command reports these.
-  if (errors.length > 0 || help) return true
+  if (errors.length > 0 || help) return
   const isOwn = OWN_COMMANDS.some((own) => name === own || name.startsWith(`${own} `))
-  const isFlag = (word: string) => command.flags.some((flag) => /^--?([^=]+)/.exec(word)?.[1] === flag.name)
-  const misplaced = isOwn && !argv.includes('--') ? args.find(isFlag) : undefined
-  if (misplaced !== undefined) {
-    io.err(`The flag ${misplaced.split('=')[0]} follows an argument. Put the options before the arguments.`)
-    return false
-  }
   const rules = [
     ...(RULES[name] ?? []),
     ...(isOwn && !READS_STALE.includes(name) ? [STALE_RULE] : []),
@@ -93,5 +83,4 @@ export function reportUnusedFlags(io: Io, name: string, command: Command, argv: 
   for (const { unused, when } of rules.filter((rule) => rule.applies(given))) {
     for (const flag of unused) if (given.flags[flag]) io.err(`Warning: -${flag} has no effect ${when}.`)
   }
-  return true
 }

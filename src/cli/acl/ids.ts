@@ -9,6 +9,7 @@ const ID_LENGTH = 36
 
 /** @throws CommandError unless exactly one ID has the prefix */
 async function expandPrefix(prefix: string, noun: string, ids: () => Promise<string[]>): Promise<string> {
+  if (prefix === '') throw new CommandError(`The ${noun} ID is empty`)
   if (prefix.length === ID_LENGTH) return prefix
   const [found, another] = (await ids()).filter((id) => id.startsWith(prefix))
   if (another !== undefined) throw new CommandError(`Partial ${noun} ID is not unique`)

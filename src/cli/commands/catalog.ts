@@ -89,12 +89,13 @@ Filter by service or metadata, or sort by distance from a node:
     }
     const { service = '' } = flags
     const errorPrefix = service === '' ? 'Error listing nodes' : 'Error listing nodes for service'
-    return withAgent(io, flags, errorPrefix, async (consul) => {
+    return withAgent(io, flags, errorPrefix, async (consul, filtering) => {
       const options = { near: flags.near, nodeMeta: flags['node-meta'], filter }
       const found =
         service === ''
           ? (await consul.catalog.nodes(options)).value
           : (await consul.catalog.service(service, options)).value.map(nodeOf)
+      if (found.length === 0 && (await filtering.isHidden())) return 1
       if (found.length === 0) io.err('No nodes match the given query - try expanding your search.')
       else printConsulColumns(io, flags.detailed ? detailed(found) : short(found))
       return 0
@@ -131,7 +132,7 @@ Filter by node or by node metadata:
     if (tooMany(io, args)) return 1
     const { node = '' } = flags
     const errorPrefix = node === '' ? 'Error listing services' : 'Error listing services for node'
-    return withAgent(io, flags, errorPrefix, async (consul) => {
+    return withAgent(io, flags, errorPrefix, async (consul, filtering) => {
       const options = { nodeMeta: flags['node-meta'] }
       const found = new Map<string, string[]>()
       if (node === '') {
@@ -143,6 +144,7 @@ Filter by node or by node metadata:
           found.set(each.Service, [...(found.get(each.Service) ?? []), ...(each.Tags ?? [])])
         }
       }
+      if (found.size === 0 && (await filtering.isHidden())) return 1
       if (found.size === 0) io.err('No services match the given query - try expanding your search.')
       else if (flags.tags) {
         const rows = [...found].sort(byName).map(([name, tags]) => [name, tags.sort().join(',')] as const)

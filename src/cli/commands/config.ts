@@ -40,6 +40,7 @@ const write = command({
   async run(io, flags, args) {
     if (args.length !== 1)
       return fail(io, 'Must provide exactly one positional argument to specify the config entry to write')
+    if (!flags.cas && flags['modify-index']) return fail(io, 'Cannot specify -modify-index without -cas')
     let entry: ConfigEntry
     try {
       entry = await decodeEntry(readSource(args[0]!, io))
@@ -141,8 +142,9 @@ const list = command({
   async run(io, flags) {
     const { kind = '', filter } = flags
     if (!requireKindAndName(io, kind)) return 1
-    return withAgent(io, flags, `Error listing config entries for kind ${quoteGo(kind)}`, async (consul) => {
+    return withAgent(io, flags, `Error listing config entries for kind ${quoteGo(kind)}`, async (consul, filtering) => {
       const { value } = await consul.config.list(kind, { stale: flags.stale, filter })
+      if (value.length === 0 && (await filtering.isHidden())) return 1
       for (const { Name } of value) io.out(listed(io, Name))
       return 0
     })

@@ -16,6 +16,7 @@ import { boolFlag, durationFlag, stringFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
 import { readStdin } from '../input.ts'
 import { interruptible } from '../interrupt.ts'
+import { listedValue } from '../terminal.ts'
 
 const PREFIX = '_rexec'
 const TTL = '15s'
@@ -170,7 +171,7 @@ async function createSession(
 
 /**
  * Prints results until no node has responded for the wait time.
- * @returns the exit code: 2 if a node failed or reported no exit code
+ * @returns the exit code: 2 if a node failed or reported no exit code, or if none ran the command
  */
 async function streamResults(
   io: Io,
@@ -202,7 +203,7 @@ async function streamResults(
       io.out(lines('==>', node, `finished with exit code ${code}`))
     } else {
       const printed = await value(key)
-      if (printed !== '') io.outBytes(Buffer.from(`${lines('   ', node, printed)}\n`, 'latin1'))
+      if (printed !== '') io.outBytes(listedValue(io, Buffer.from(`${lines('   ', node, printed)}\n`, 'latin1')))
       else if (verbose) io.out(lines('==>', node, 'heartbeat received'))
     }
   }
@@ -231,7 +232,9 @@ async function streamResults(
   }
   io.out(`${exited} / ${acknowledged} node(s) completed / acknowledged`)
   if (verbose) io.out(`Completed in ${((performance.now() - startedAt) / 1000).toFixed(2)} seconds`)
-  return failures > 0 || exited < acknowledged ? 2 : 0
+  if (acknowledged === 0)
+    io.err('No node ran the command. A node needs disable_remote_exec = false, and must match the filters.')
+  return acknowledged === 0 || failures > 0 || exited < acknowledged ? 2 : 0
 }
 
 /** Prefixes each line with the node name. */

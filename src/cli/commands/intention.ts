@@ -79,10 +79,11 @@ const create = command({
               consul.intention.getExact(source, destination),
             )
             if (before !== undefined) {
+              const { Action, Permissions, Description = before.Description } = request
               await withContext(`replacing intention ${between}`, () =>
                 hasId(before)
                   ? consul.intention.update(before.ID, request)
-                  : consul.intention.upsert(source, destination, { Action: request.Action }),
+                  : consul.intention.upsert(source, destination, { Action, Permissions, Description }),
               )
               continue
             }

@@ -125,7 +125,7 @@ A restore of app/ then leaves app/secrets/ as it is. With -versions, a tree can 
       const limits = { versions: flags.versions, ageMs, bytes }
       const sets = Object.values(limits).some((limit) => limit !== undefined)
       if (sets && flags.delete) throw new Error('Cannot specify -delete with -versions, -age or -bytes')
-      const prefix = args.length === 0 && !flags.delete ? '' : keyArgument(args, true)
+      const prefix = !args[0] && args.length <= 1 && !sets && !flags.delete ? '' : keyArgument(args, true)
       const name = prefix === '' ? 'all keys' : `prefix: ${showKey(prefix)}`
       if (sets) {
         await kv.retention.set(prefix, limits)

@@ -3,7 +3,7 @@
 import type { Consul } from '../../api/index.ts'
 import type { KVPair } from '../../api/kv/kv.ts'
 import { messageOf } from '../../base/message-of.ts'
-import { withAgent } from '../client.ts'
+import { type Filtering, withAgent } from '../client.ts'
 import { command, type Io } from '../command.ts'
 import { stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
@@ -25,15 +25,16 @@ const exportTree = command({
   async run(io, flags, args) {
     const prefix = oneKey(io, args)
     if (prefix === undefined) return 1
-    const print = async ({ kv }: Consul) => {
+    const print = async ({ kv }: Consul, filtering: Filtering) => {
       const options = { stale: flags.stale, at: parsePoint(flags.at), pageSize: flags['page-size'] || undefined }
       let count = 0
       const format = (pair: KVPair, at: number) => {
         count = at + 1
-        return Buffer.from((at === 0 ? '[\n' : ',\n') + entryText(pair))
+        return Buffer.from((at === 0 ? '[\n' : ',\n') + entryText(io, pair))
       }
       const describe = () => `Exporting: ${counted(count, 'key')}`
       const total = await withProgress(io, describe, () => printTree(io, kv, prefix, options, format))
+      if (total === 0 && (await filtering.isHidden())) return 1
       // After an error the list stays open, so that no import accepts a part of it.
       io.out(total === 0 ? '[]' : '\n]')
       return 0
@@ -97,9 +98,9 @@ function writeEntries(io: Io, { kv }: Consul, entries: readonly ImportEntry[]): 
 /**
  * Uses Consul's indentation and field order. Formatted by hand because JSON.stringify cannot write the 64-bit flags.
  */
-function entryText(pair: KVPair): string {
+function entryText(io: Io, pair: KVPair): string {
   const value = Buffer.from(pair.Value).toString('base64')
-  const fields = [`"key": ${goJson(pair.Key)}`, `"flags": ${pair.Flags}`, `"value": "${value}"`]
+  const fields = [`"key": ${listed(io, goJson(pair.Key))}`, `"flags": ${pair.Flags}`, `"value": "${value}"`]
   if (pair.ExpiresAt !== undefined) fields.push(`"expires_at": ${goJson(pair.ExpiresAt)}`)
   return `\t{\n${fields.map((field) => `\t\t${field}`).join(',\n')}\n\t}`
 }

@@ -123,7 +123,7 @@ suite('get', () => {
     [[], { code: 1, err: 'Error! Missing KEY argument\n' }],
     [['/'], { code: 1, err: 'Error! Missing KEY argument\n' }],
     [['a', 'b'], { code: 1, err: 'Too many arguments (expected 1, got 2)\n' }],
-    [['a/b', '-detailed'], { code: 1, err: 'Too many arguments (expected 1, got 2)\n' }],
+    [['a/b', 'c'], { code: 1, err: 'Too many arguments (expected 1, got 2)\n' }],
     [['refused'], { code: 1, err: 'Error querying Consul agent: Unexpected response code: 403 (Permission denied)\n' }],
   ]
   for (const [argv, expected] of cases) {
@@ -238,7 +238,7 @@ suite('delete', () => {
     [['a'], { out: 'Success! Deleted key: a\n' }],
     [['/a'], { out: 'Success! Deleted key: a\n' }],
     [['-recurse', 'a'], { out: 'Success! Deleted keys with prefix: a\n' }],
-    [['-recurse'], { out: 'Success! Deleted keys with prefix: \n' }],
+    [['-recurse', '/'], { out: 'Success! Deleted keys with prefix: \n' }],
     [['-cas', '-modify-index=3', 'a'], { out: 'Success! Deleted key: a\n' }],
     [['-cas', '-modify-index=4', 'a'], failed('Error! Did not delete key a: CAS failed')],
     [['-dry-run', 'a'], failed('Cannot specify -dry-run without -recurse!')],

@@ -8,13 +8,13 @@ import { bytesFromText } from '../../base/text/text.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
 import { parseAge } from '../../base/time/age.ts'
 import { EXPIRE_AFTER_RANGE, isExpireAfter } from '../../model/kv/expiry.ts'
-import { withAgent } from '../client.ts'
+import { type Filtering, withAgent } from '../client.ts'
 import { tabbed } from '../columns.ts'
 import { command, fail, group, type Io } from '../command.ts'
 import { namedFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readArgument } from '../input.ts'
-import { counted, showKey } from '../kv/display.ts'
+import { counted, MISSING_PREFIX, showKey } from '../kv/display.ts'
 import { AT_FLAG, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
 import { listed, listedValue } from '../terminal.ts'
@@ -49,7 +49,7 @@ Each subcommand has its own help.`,
 
 const get = command({
   usage: 'consul kv get [options] [KEY_OR_PREFIX]',
-  about: `Prints the value of a key. A missing key is an error; an empty value prints an empty line.
+  about: `Prints the value of a key. A missing key is an error; an empty value prints an empty line. On a terminal, control characters are escaped.
 
     $ consul kv get foo
 
@@ -86,35 +86,45 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
     if (pageSize !== undefined && flags.at !== undefined)
       return fail(io, 'Error! Cannot specify both -at and -page-size')
     const { stale, detailed, base64 } = flags
-    async function print({ kv }: Consul, key: string): Promise<number> {
+    async function print({ kv }: Consul, filtering: Filtering, key: string): Promise<number> {
       const at = parsePoint(flags.at)
+      const exitCode = async (count: number) => (count === 0 && (await filtering.isHidden()) ? 1 : 0)
       if (flags.keys && flags.recurse && detailed) {
-        await printTree(io, kv, key, { stale, at, pageSize }, (pair, position) =>
+        const count = await printTree(io, kv, key, { stale, at, pageSize }, (pair, position) =>
           bytesFromText(`${position === 0 ? '' : '\n'}${tabbed(metadata(io, pair))}\n\n`),
         )
-        return 0
+        return exitCode(count)
       }
       if (flags.keys) {
         const separator = flags.recurse ? '' : (flags.separator ?? '/')
+        let count = 0
         for await (const keys of keyPages(kv, key, { stale, at, separator, pageSize })) {
           for (const each of keys) io.out(listed(io, each))
+          count += keys.length
         }
-        return 0
+        return exitCode(count)
       }
       if (flags.recurse) {
-        await printTree(io, kv, key, { stale, at, pageSize }, (pair, position) => {
+        const count = await printTree(io, kv, key, { stale, at, pageSize }, (pair, position) => {
           const before = detailed ? `${position === 0 ? '' : '\n'}${details(io, pair)}` : `${listed(io, pair.Key)}:`
           return listedValue(io, valueLine(before, pair, base64))
         })
-        return 0
+        return exitCode(count)
       }
       const { value: pair } = await kv.get(key, { stale, at })
       if (pair === null) return fail(io, `Error! No key exists at: ${key}`)
-      io.outBytes(valueLine(detailed ? details(io, pair) : '', pair, base64))
+      io.outBytes(listedValue(io, valueLine(detailed ? details(io, pair) : '', pair, base64)))
       return 0
     }
     const keepAlive = flags.recurse || pageSize !== undefined
-    return withAgent(io, flags, 'Error querying Consul agent', (consul) => print(consul, key), undefined, { keepAlive })
+    return withAgent(
+      io,
+      flags,
+      'Error querying Consul agent',
+      (consul, filtering) => print(consul, filtering, key),
+      undefined,
+      { keepAlive },
+    )
   },
 })
 
@@ -191,6 +201,10 @@ Delete the key after 30 seconds, unless it is written again:
     if ((acquire || release) && session === '') {
       return fail(io, 'Error! Missing -session (required with -acquire and -release)')
     }
+    // The write would go ahead without the condition that is dropped.
+    if (!cas && modifyIndex !== 0n) return fail(io, 'Cannot specify -modify-index without -cas!')
+    if ([cas, acquire, release].filter(Boolean).length > 1)
+      return fail(io, 'Cannot specify more than one of -cas, -acquire and -release!')
     if (key.startsWith('/')) {
       return fail(io, `Error! Failed writing data: Invalid key. Key must not begin with a '/': ${key}`)
     }
@@ -233,7 +247,7 @@ Use -recurse to delete all keys with the given prefix, here including "food" and
 
     $ consul kv delete -recurse foo
 
-Add -dry-run to list those keys first.`,
+Add -dry-run to list those keys first. The prefix / is the whole store.`,
   flags: [
     ...ALL_HTTP_FLAGS,
     {
@@ -253,9 +267,12 @@ Add -dry-run to list those keys first.`,
     if (cas && modifyIndex === 0n) return fail(io, 'Must specify -modify-index with -cas!')
     if (!cas && modifyIndex !== 0n) return fail(io, 'Cannot specify -modify-index without -cas!')
     if (recurse && cas) return fail(io, 'Cannot specify both -cas and -recurse!')
+    if (!args[0]) return fail(io, `Error! ${MISSING_PREFIX}`)
     if (flags['dry-run']) {
       if (!recurse) return fail(io, 'Cannot specify -dry-run without -recurse!')
-      return withAgent(io, flags, `Error listing prefix ${key}`, ({ kv }) => previewDelete(io, kv, key))
+      return withAgent(io, flags, `Error listing prefix ${key}`, ({ kv }, filtering) =>
+        previewDelete(io, kv, filtering, key),
+      )
     }
     const errorPrefix = recurse
       ? `Error! Did not delete prefix ${key}`
@@ -271,8 +288,9 @@ Add -dry-run to list those keys first.`,
   },
 })
 
-async function previewDelete(io: Io, kv: KV, prefix: string): Promise<number> {
+async function previewDelete(io: Io, kv: KV, filtering: Filtering, prefix: string): Promise<number> {
   const { value: keys } = await kv.keys(prefix)
+  if (keys.length === 0 && (await filtering.isHidden())) return 1
   for (const key of keys) io.out(showKey(key))
   io.out(`Dry run: would delete ${counted(keys.length, 'key')} with prefix: ${showKey(prefix)}`)
   const folder = prefix === '' || prefix.endsWith('/') ? prefix : `${prefix}/`

@@ -7,7 +7,7 @@ import { keepLive } from '../../api/watching/live.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { escapeControls } from '../../base/text/controls.ts'
 import type { Millis } from '../../base/text/units.ts'
-import { withAgent } from '../client.ts'
+import { type Filtering, withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { requireServiceRead } from '../filtered.ts'
 import { boolFlag, FORMAT, formatProblem, stringFlag, stringsFlag } from '../flag-kinds.ts'
@@ -66,17 +66,19 @@ const list = command({
     if (name === '' || tags.includes('') || peer === '') return fail(io, 'A name, -tag or -peer cannot be empty')
     if (local && (peer || flags.datacenter)) return fail(io, 'Cannot combine -local with -peer or -datacenter')
     const isJson = flags.format === 'json'
-    async function print(consul: Consul, warnIfFiltered: () => Promise<void>): Promise<number> {
+    async function print(consul: Consul, filtering: Filtering): Promise<number> {
       const selection = { tags, passing, filter, peer }
       const read = local ? localReader(io, consul, name, selection) : catalogReader(consul, name, selection)
       if (flags.watch) {
         const show = (rows: Rows) => {
           printChange(io, rows, isJson)
-          return warnIfFiltered()
+          return filtering.warn()
         }
         return interruptible((signal) => watch(io, read, show, { stale, signal }))
       }
       const { value: rows } = await read({ stale })
+      const selects = tags.length > 0 || passing || filter !== undefined
+      if (rows.length === 0 && !selects && (await filtering.isHidden())) return 1
       if (isJson) printJson(io, rows)
       else if (rows.length === 0) io.err(`No ${name === undefined ? 'services' : 'instances'} match the given query.`)
       else printTable(io, rows)

@@ -150,6 +150,8 @@ const deregister = command({
       const known = node ? undefined : await consul.agent.services().catch(() => undefined)
       for (const each of ids) {
         let existed = known === undefined || Object.hasOwn(known, each)
+        const namesakes = existed ? [] : Object.values(known ?? {}).filter(({ Service }) => Service === id)
+        if (namesakes.length > 0) return fail(io, nameInsteadOfId(id, namesakes))
         try {
           if (node) existed = await deregisterFromNode(io, consul, node, each)
           else await consul.agent.deregisterService(each)
@@ -218,6 +220,11 @@ function taggedAddresses(given: Record<string, string>): ServiceDefinition['Tagg
 function malformedAddresses({ Address, TaggedAddresses }: ServiceDefinition): string[] {
   const all = [Address, ...Object.values(TaggedAddresses ?? {}).map((tagged) => tagged.Address)]
   return all.flatMap((address) => (address && !isIp(address) && !isHostname(address) ? [address] : []))
+}
+
+function nameInsteadOfId(name: string, instances: readonly { ID: string }[]): string {
+  const list = instances.map(({ ID }) => JSON.stringify(ID)).join(', ')
+  return `Error deregistering service ${JSON.stringify(name)}: that is a name, and -id takes the ID of an instance: ${list}`
 }
 
 function unknownServiceWarning(id: string, node: string | undefined): string {

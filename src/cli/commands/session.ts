@@ -46,8 +46,9 @@ const list = command({
     if (args.length > 0) return fail(io, `Too many arguments (expected 0, got ${args.length})`)
     // An unset shell variable must not widen the selection.
     if (node === '' || prefix === '') return fail(io, '-node and -prefix need a value')
-    return withAgent(io, flags, 'Error listing the sessions', async (consul) => {
+    return withAgent(io, flags, 'Error listing the sessions', async (consul, filtering) => {
       const { value } = await (node ? consul.session.node(node, { stale }) : consul.session.list({ stale }))
+      if (value.length === 0 && (await filtering.isHidden())) return 1
       const all = await withLocks(io, consul, value, flags)
       const holders = prefix ? all.filter(({ Locks }) => Locks?.length) : all
       if (flags.format === 'json') printJson(io, holders)

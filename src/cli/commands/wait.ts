@@ -8,7 +8,7 @@ import { quoteGo } from '../../base/go/quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { timeoutSignal } from '../../base/time/timers.ts'
-import { withAgent } from '../client.ts'
+import { type Filtering, withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { requireNodeRead, requireServiceRead } from '../filtered.ts'
 import { durationFlag, FORMAT, formatProblem, intFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
@@ -73,8 +73,8 @@ The exit code is 0 once the condition holds. It is 1 after the timeout, an inter
     const { what } = condition
     return interruptible(async (interrupt) => {
       const { signal } = childOf(interrupt, timeout > 0 ? timeoutSignal(timeout / NANOS_PER_MS) : undefined)
-      const action = async (consul: Consul, warnIfFiltered: () => Promise<void>) => {
-        const { isMet, state } = await waitFor(io, consul, condition, signal, warnIfFiltered)
+      const action = async (consul: Consul, filtering: Filtering) => {
+        const { isMet, state } = await waitFor(io, consul, condition, signal, filtering)
         if (flags.format === 'json') printJson(io, { Ready: isMet, Condition: what, State: state })
         else if (isMet) io.out(listed(io, `Ready: ${state}`))
         if (isMet) return 0
@@ -139,7 +139,7 @@ async function waitFor(
   consul: Consul,
   { what, observe }: Condition,
   signal: AbortSignal,
-  warnIfFiltered: () => Promise<void>,
+  filtering: Filtering,
 ): Promise<Observation> {
   const options = { signal, timeoutMs: RETRIED_TIMEOUT_MS }
   let unknownSinceMs: Millis | undefined
@@ -162,7 +162,7 @@ async function waitFor(
     }
     if (last.isMet) break
     if (last.state !== previous.state) io.err(listed(io, `Waiting for ${what}: ${last.state}`))
-    await warnIfFiltered()
+    await filtering.warn()
   }
   return last
 }

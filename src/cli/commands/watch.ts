@@ -9,7 +9,7 @@ import { parseGoBool } from '../../base/go/flags.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { textLine } from '../agent/output.ts'
 import { type Child, exitError, startChild, terminateChild } from '../child.ts'
-import { withAgent } from '../client.ts'
+import { type Filtering, withAgent } from '../client.ts'
 import { type Command, command, type Io } from '../command.ts'
 import { boolFlag, namedFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
@@ -49,10 +49,10 @@ const watchCommand: Command = command({
     }
     const plan = readPlan(io, flags)
     if (plan === undefined) return 1
-    return withAgent(io, flags, 'Error querying Consul agent', async (consul, warnIfFiltered) => {
+    return withAgent(io, flags, 'Error querying Consul agent', async (consul, filtering) => {
       await consul.status.leader()
       const handler = { args, shell: flags.shell ?? true }
-      return interruptible((signal) => watch(io, consul, plan, handler, warnIfFiltered, signal))
+      return interruptible((signal) => watch(io, consul, plan, handler, filtering, signal))
     })
   },
 })
@@ -101,7 +101,7 @@ async function watch(
   consul: Consul,
   plan: WatchPlan,
   { args, shell }: { args: string[]; shell: boolean },
-  warnIfFiltered: () => Promise<void>,
+  filtering: Filtering,
   shutdown: AbortSignal,
 ): Promise<number> {
   let warned: Promise<void> | undefined
@@ -123,12 +123,14 @@ async function watch(
     signal: stop.signal,
     async changed(index, value) {
       if (args.length === 0) {
-        io.out(writePlain(value, INDENT))
+        const isEmpty = value === null || (typeof value === 'object' && Object.keys(value).length === 0)
+        if (isEmpty && (await filtering.isHidden())) code = 1
+        else io.out(writePlain(value, INDENT))
         stop.abort()
         return
       }
       // With a handler, the command may never end.
-      warned ??= warnIfFiltered()
+      warned ??= filtering.warn()
       try {
         const env = { ...io.env, CONSUL_INDEX: index }
         handler = startChild({ args, shell, env, stdin: `${writePlain(value)}\n` })

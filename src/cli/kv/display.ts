@@ -10,6 +10,9 @@ import { isWindows } from '../../host/process/platform/os.ts'
 const UNPRINTABLE = /[^\p{L}\p{M}\p{N}\p{P}\p{S} \t]/gu
 const PREVIEW_CHARS = 48
 
+/** An unset shell variable leaves an empty argument or none, which must not select every key. */
+export const MISSING_PREFIX = 'Missing PREFIX argument. For the whole store, use /'
+
 /** Replaces what is not printable with Go's escapes. */
 export function escapeText(text: string): string {
   return text.replace(UNPRINTABLE, (char) => quoteGo(char).slice(1, -1))

@@ -3,7 +3,7 @@ import { ApiError, type Consul, HistoryGoneError } from '../../api/index.ts'
 import { withAgent } from '../client.ts'
 import type { Io } from '../command.ts'
 import type { HttpFlagValues } from '../http-flags.ts'
-import { escapeText, shellWord } from './display.ts'
+import { escapeText, MISSING_PREFIX, shellWord } from './display.ts'
 import { excludedIn, readableRules } from './exclusions.ts'
 
 /**
@@ -46,7 +46,7 @@ function reasonOf(error: ApiError): string {
 export function keyArgument(args: readonly string[], isPrefix: boolean): string {
   if (args.length > 1) throw new Error(`Too many arguments (expected 1, got ${args.length}). Flags go before the key.`)
   const key = args[0]?.replace(/^\//, '')
-  if (key === undefined && isPrefix) throw new Error('Missing PREFIX argument. For the whole store, use /')
+  if (!args[0] && isPrefix) throw new Error(MISSING_PREFIX)
   if (key === undefined || (key === '' && !isPrefix)) throw new Error('Missing KEY argument')
   return key
 }

@@ -82,7 +82,7 @@ suite('consul exec', { timeout: 180_000 }, () => {
 
     test('a filter that matches no node, and an invalid filter', async () => {
       const unmatched = await exec(['-node=^nobody$', 'true'])
-      assert.deepEqual([unmatched.code, unmatched.stdout], [0, '0 / 0 node(s) completed / acknowledged\n'])
+      assert.deepEqual([unmatched.code, unmatched.stdout], [2, '0 / 0 node(s) completed / acknowledged\n'])
       const invalid = await exec(['-node=(', 'true'])
       assert.equal(invalid.code, 1)
       assert.match(invalid.stderr, /Failed to compile node filter regexp/)

@@ -1,4 +1,4 @@
-/** Under default deny, a command whose result ACLs have shortened says so on stderr, through a client agent. */
+/** Under default deny, a command whose result ACLs have shortened says so, and fails if nothing is left. */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { run } from '../../../src/cli/canned.suite.ts'
@@ -28,34 +28,43 @@ suite('results that ACLs have filtered', { timeout: 300_000 }, () => {
   })
   after(() => cluster.stop())
 
-  const LISTS: [line: string, code: number, anonymous: string, rule: string][] = [
-    ['kv export app/', 0, '[]\n', 'key_prefix "app/"'],
-    ['kv export -page-size=1 app/', 0, '[]\n', 'key_prefix "app/"'],
-    ['kv get -recurse app/', 0, '', 'key_prefix "app/"'],
-    ['kv get -keys app/', 0, '', 'key_prefix "app/"'],
-    ['watch -type=keyprefix -prefix=app/', 0, 'null\n', 'key_prefix "app/"'],
-    ['members', 2, '', 'node_prefix ""'],
-    ['catalog nodes', 0, '', 'node_prefix ""'],
-    ['catalog nodes -service=web', 0, '', 'service "web"'],
-    ['catalog services', 0, '', 'service_prefix ""'],
-    ['services list', 0, '', 'service_prefix ""'],
-    ['services list -local', 0, '', 'service_prefix ""'],
-    ['services list web', 1, '', 'service "web"'],
-    ['wait -service=web', 1, '', 'service "web"'],
-    ['session list', 0, '', 'session_prefix ""'],
-    ['config list -kind=service-defaults', 0, '', 'service_prefix ""'],
-    ['intention list', 2, '', 'service_prefix ""'],
+  /** With the exit codes without a token, and with one that may read only `app/open`. */
+  const LISTS: [line: string, anonymous: number, limited: number, rule: string][] = [
+    ['kv export app/', 1, 0, 'key_prefix "app/"'],
+    ['kv export app/s', 1, 1, 'key_prefix "app/s"'],
+    ['kv export -page-size=1 app/', 1, 0, 'key_prefix "app/"'],
+    ['kv get -recurse app/', 1, 0, 'key_prefix "app/"'],
+    ['kv get -keys app/', 1, 0, 'key_prefix "app/"'],
+    ['kv delete -recurse -dry-run app/', 1, 0, 'key_prefix "app/"'],
+    ['watch -type=keyprefix -prefix=app/', 1, 0, 'key_prefix "app/"'],
+    ['members', 2, 2, 'node_prefix ""'],
+    ['catalog nodes', 1, 1, 'node_prefix ""'],
+    ['catalog nodes -filter=Node==none', 1, 0, 'node_prefix ""'],
+    ['catalog nodes -service=web', 1, 1, 'service "web"'],
+    ['catalog services', 1, 1, 'service_prefix ""'],
+    ['services list', 1, 1, 'service_prefix ""'],
+    ['services list -local', 1, 1, 'service_prefix ""'],
+    ['services list web', 1, 1, 'service "web"'],
+    ['wait -service=web', 1, 1, 'service "web"'],
+    ['session list', 1, 1, 'session_prefix ""'],
+    ['config list -kind=service-defaults', 1, 1, 'service_prefix ""'],
+    ['intention list', 2, 2, 'service_prefix ""'],
   ]
-  for (const [line, code, out, rule] of LISTS) {
+  for (const [line, anonymousCode, limitedCode, rule] of LISTS) {
     test(line, async () => {
       const [anonymous, limited, full] = [await cli(line), await cli(line, narrow), await cli(line, MANAGEMENT)]
-      assert.deepEqual([anonymous.code, anonymous.out], [code, out])
-      assert.match(anonymous.err, /^Warning: results may be missing.* no token was given\. Set CONSUL_HTTP_TOKEN/m)
-      assert.match(limited.err, /^Warning: ACLs removed some results\./m)
+      assert.deepEqual([anonymous.code, anonymous.out, limited.code], [anonymousCode, '', limitedCode])
+      assert.match(anonymous.err, /: results may be missing.* no token was given\. Set CONSUL_HTTP_TOKEN/)
+      assert.match(limited.err, /: ACLs removed some results\./)
       for (const { err } of [anonymous, limited]) assert.ok(err.includes(`${rule} { policy = "read" }`), err)
-      assert.deepEqual([full.code, full.err], [0, ''])
+      assert.equal(full.code, 0)
+      assert.doesNotMatch(full.err, /ACLs/)
     })
   }
+
+  test('an empty result is a success if nothing is hidden from the token', async () => {
+    assert.deepEqual(await cli('kv export none/', narrow), { code: 0, out: '[]\n', err: '' })
+  })
 
   test('instances that are hidden by their nodes, and locks by their keys, are reported', async () => {
     const { token } = await cluster.token('service "web" { policy = "read" } session_prefix "" { policy = "read" }')

@@ -18,14 +18,15 @@ suite('the consul process', { skip: process.platform !== 'linux' && 'needs Linux
   let agent: AgentProcess
   let address = ''
   before(async () => {
-    agent = await startAgentProcess(['-dev'])
+    agent = await startAgentProcess(['-dev', '-hcl=acl { tokens { default = "canary" } }'])
     address = `127.0.0.1:${agent.ports.http}`
   })
   after(() => agent?.kill())
 
-  test('has the name consul and shows its arguments in ps', async () => {
+  test('has the name consul and shows its arguments in ps, without secrets', async () => {
     const { stdout } = await viaShell(`ps -o comm=,args= -p ${agent.child.pid}`, address)
     assert.match(stdout.toString(), /^consul +consul agent .*-dev/)
+    assert.doesNotMatch(stdout.toString(), /canary/)
   })
 
   test('preserves non-UTF-8 bytes in keys, values and file names', async () => {

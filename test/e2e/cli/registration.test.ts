@@ -121,7 +121,7 @@ test('on a node without an agent the same holds, and a check that nobody runs ge
   assert.deepEqual(await stored(), { 'service:db': 'critical' })
 })
 
-test('a new description keeps the identities of a token, and another update names what it removes', async () => {
+test('an update keeps the identities of a token unless it says otherwise, and names what it removes', async () => {
   const { AccessorID } = await consul.acl.tokens.create({
     Policies: [{ Name: 'services' }],
     ServiceIdentities: [{ ServiceName: 'web' }],
@@ -129,14 +129,42 @@ test('a new description keeps the identities of a token, and another update name
   })
   const update = async (flags: string) => (await cli(`acl token update -accessor-id=${AccessorID} ${flags}`)).err
   assert.equal(await update('-description=x'), '')
+  assert.equal(await update('-append-policy-name=global-management'), '')
+  assert.equal(await update('-service-identity=web'), '')
   const token = await consul.acl.tokens.read(AccessorID)
   assert.deepEqual([token.Description, token.ServiceIdentities?.length, token.NodeIdentities?.length], ['x', 1, 1])
-  assert.deepEqual((await update('-description=y -policy-name=global-management')).split('\n'), [
+  assert.deepEqual((await update('-remove-identities -policy-name=global-management')).split('\n'), [
     'Removed from the token: policy services',
     'Removed from the token: service identity web',
     'Removed from the token: node identity n in dc1',
     '',
   ])
+})
+
+test('a repeated check flag adds a check for each target', async () => {
+  await register(`-name=twice -check-tcp=${dead} -check-tcp=${alive}`)
+  await until('the second to pass', async () => (await local('twice'))['service:twice:2'] === 'passing')
+  assert.equal((await local('twice'))['service:twice:1'], 'critical')
+})
+
+test('deregistering by the name of a service that stays is an error', async () => {
+  await register('-name=named -id=named-1')
+  const { code, out, err } = await cli('services deregister -id=named')
+  assert.deepEqual([code, out], [1, ''])
+  assert.match(err, /takes the ID of an instance: "named-1"/)
+})
+
+test('exec fails if no node has run the command', async () => {
+  const { code, err } = await cli('exec -wait=1ms -wait-repl=1ms true')
+  assert.match(err, /^No node ran the command/)
+  assert.equal(code, 2)
+})
+
+test('replacing an intention keeps its description', async () => {
+  await consul.intention.upsert('a', 'b', { Action: 'allow', Description: 'why' })
+  assert.equal((await cli('intention create -replace -deny a b')).code, 0)
+  const stored = await consul.intention.getExact('a', 'b')
+  assert.deepEqual([stored?.Action, stored?.Description], ['deny', 'why'])
 })
 
 test('a negative wait blocks like an absent one', async () => {

@@ -24,6 +24,8 @@ const EXPLAINED: [line: RegExp, why: string][] = [
     /^kv \w+ (twice\/\/cut|\.\.\/above)/,
     'keys are used verbatim: Consul redirects to the cleaned path and loses the value',
   ],
+  [/^kv delete -recurse $/, 'an empty prefix is refused, since it may be an unset variable; / is the whole store'],
+  [/^lock -shell=false x\/y nonexist$/, 'a command that cannot start is a failure'],
   [/^join /, 'the failed address is reported without its port'],
 ]
 
