@@ -29,6 +29,7 @@ import { readService, runProgram } from './systemd.ts'
 import { awaitTurn } from './turn.ts'
 
 const DIAL_MS: Millis = 3_000
+const REMOVAL_NEEDS = 'That needs a leader, and with ACLs a token with operator:write'
 const ignore = () => undefined
 
 /** What a server starts with: nothing, so that it gets the state from the others, or Consul's last data. */
@@ -204,8 +205,8 @@ async function findCluster(record: TakeOverRecord, config: RuntimeConfig, server
 
 async function checkRetirement({ source, addresses }: Cluster, servers: Servers): Promise<void> {
   if (!addresses.includes(servers.self)) return
-  await servers.confirmLeader(source).catch((error: unknown) => {
-    throw new Error(`this server could not be removed from the Raft peers, which needs a leader: ${messageOf(error)}`)
+  await servers.checkRemoval(source).catch((error: unknown) => {
+    throw new Error(`this server could not be removed from the Raft peers: ${messageOf(error)}. ${REMOVAL_NEEDS}`)
   })
 }
 
@@ -216,7 +217,6 @@ async function retire(session: Session, { source, addresses }: Cluster, servers:
     await awaitTurn(session, servers, addresses)
   const other = (await servers.others(addresses)).find(({ isAlive }) => isAlive)
   await servers.removeSelf(other?.name ?? source).catch((error: unknown) => {
-    const needs = 'That needs a leader, and with ACLs a token with operator:write'
-    throw new Error(`failed to remove this server from the Raft peers: ${messageOf(error)}. ${needs}`)
+    throw new Error(`failed to remove this server from the Raft peers: ${messageOf(error)}. ${REMOVAL_NEEDS}`)
   })
 }

@@ -14,6 +14,7 @@ import { isCurrent, type OtherServer, turnObstacle } from '../../core/servers/re
 import type { Host } from '../../host/host.ts'
 import { noArchive } from '../../model/cluster/snapshot.ts'
 import type { ServerStats } from '../../model/cluster/status.ts'
+import { ConsulError } from '../../model/errors.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 
 const READ_TIMEOUT_MS: Millis = 2_000
@@ -123,11 +124,18 @@ export class Servers {
     await this.#call(this.self, 'Operator.TransferLeader', { ...this.#credentials, ID: '' }, WRITE_TIMEOUT_MS)
   }
 
-  /** Rejects unless the server at that address knows a leader, and that server agrees. */
-  async confirmLeader(at: string): Promise<void> {
+  /** Rejects if `removeSelf` would, for lack of a leader or of permission. @param at any server */
+  async checkRemoval(at: string): Promise<void> {
     const leader = await this.#call(at, 'Status.Leader', {})
     if (leader === '' || (await this.#call(leader, 'Status.Leader', {})) !== leader)
       throw new Error('No cluster leader')
+    const Requests = [{ Resource: 'operator', Segment: '', Access: 'write' }]
+    try {
+      const [decision] = await this.#call(leader, 'ACL.Authorize', { ...this.#credentials, Requests })
+      if (!decision?.Allow) throw new ConsulError('permission-denied')
+    } catch (error) {
+      if (!(error instanceof ConsulError && error.code === 'acl-disabled')) throw error
+    }
   }
 
   /** Removes this server from the Raft configuration. */

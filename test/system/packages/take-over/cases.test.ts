@@ -123,7 +123,7 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
     assert.equal(members.match(/alive.*proconsul/g)?.length, 3, members)
 
     const dryRun = '/usr/local/bin/consul migrate go-back -unit=consul@1 -data=empty -dry-run'
-    assert.match(await succeeds(dryRun), /Could not be checked:\n.*management token/)
+    assert.match((await run(dryRun)).output, /Could not be checked:\n[^\n]*management token.*operator:write.*status 1/s)
     assert.doesNotMatch(await succeeds(`${dryRun} -token=root`), /checked|lose/)
     assert.match(
       (await run('/usr/local/bin/consul migrate go-back -unit=consul@1 -data=empty')).output,
@@ -133,7 +133,9 @@ suite('a take-over', { skip: systemdUnavailable() || ZIP.missing, timeout: 1_800
       (await run('/usr/local/bin/consul migrate go-back -unit=consul@1 -data=old')).output,
       /stop all servers.*status 1/s,
     )
-    await sh('systemctl stop consul@1 consul@2 consul@3')
+    await sh(`systemctl stop consul@2 consul@3; ${until('http://127.0.1.1:8500/v1/status/leader', '""')}`)
+    assert.match((await run(`${dryRun} -token=root`)).output, /No cluster leader.*status 1/s)
+    await sh('systemctl stop consul@1')
     for (const n of [1, 2, 3]) await succeeds(`/root/new/usr/bin/consul migrate go-back -unit=consul@${n} -data=old`)
     await sh(`systemctl start consul@1 consul@2 consul@3; ${until('http://127.0.1.1:8500/v1/status/leader', '8300')}`)
     assert.doesNotMatch(await sh('curl -sSf http://127.0.1.3:8500/v1/agent/self?token=root'), /"proconsul"/)
