@@ -22,7 +22,7 @@ test('a data directory from a flag or a file is used', async () => {
   const byFlag = mkdtempSync(join(folder, 'data-'))
   for (const { dir, args } of [{ dir: byFlag, args: [`-data-dir=${byFlag}`] }, dataDirInFile()]) {
     await startAndStop({ args })
-    assert.ok(readdirSync(dir).includes('node-id'), args[0])
+    assert.ok(readdirSync(dir).includes('node-id'), args.join(' '))
   }
   await assert.rejects(startAndStop({ args: ['-data-dir='] }), /data_dir/)
 })

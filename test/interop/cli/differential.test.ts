@@ -13,7 +13,7 @@ import { TABLE } from '../../../src/cli/table.ts'
 import { type AgentProcess, CONSUL, settled, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { AGENT_DEPENDENT_COMMANDS, CLI_COMMANDS, type CliCommand } from './commands.ts'
-import { explain } from './known-differences.ts'
+import { explain, spelledOut } from './known-differences.ts'
 import {
   agentArgs,
   keysOf,
@@ -46,7 +46,7 @@ async function runHere({ args, input = '', env }: CliCommand, { ports }: AgentPr
     stdin: () => Buffer.from(input),
     env: { ...process.env, CONSUL_HTTP_ADDR: `127.0.0.1:${ports.http}`, ...env },
   }
-  const code = await main(args, io)
+  const code = await main(spelledOut(args), io)
   return { code, stdout: Buffer.concat(out).toString(), stderr }
 }
 

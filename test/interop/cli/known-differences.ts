@@ -24,9 +24,13 @@ const EXPLAINED: [line: RegExp, why: string][] = [
     /^kv \w+ (twice\/\/cut|\.\.\/above)/,
     'keys are used verbatim: Consul redirects to the cleaned path and loses the value',
   ],
-  [/^kv delete -recurse $/, 'an empty prefix is refused, since it may be an unset variable; / is the whole store'],
   [/^lock -shell=false x\/y nonexist$/, 'a command that cannot start is a failure'],
   [/^join /, 'the failed address is reported without its port'],
 ]
 
 export const explain = (line: string): string | undefined => EXPLAINED.find(([lines]) => lines.test(line))?.[1]
+
+/** Our spelling of a command line. An empty prefix may be an unset variable, so the whole store is `/`. */
+export function spelledOut(args: readonly string[]): string[] {
+  return args.join(' ') === 'kv delete -recurse ' ? [...args.slice(0, -1), '/'] : [...args]
+}

@@ -37,6 +37,7 @@ export class SideBySide {
   readonly #ours: Live
   readonly #theirs: Live | Recording
   readonly #explained: readonly KnownDifference[]
+  readonly #withExplicit: readonly KnownDifference[]
   readonly #withEquivalents: readonly KnownDifference[]
   readonly #recorder = new Recorder()
   readonly #comparedUrls = new Set<string>()
@@ -66,6 +67,7 @@ export class SideBySide {
     this.#ours = new Live(ours, kind, token)
     this.#theirs = theirs instanceof Recording ? theirs : new Live(theirs, kind, token)
     this.#explained = explained
+    this.#withExplicit = explained.filter((each) => each.explicit !== undefined)
     this.#withEquivalents = explained.filter((each) => each.equivalent !== undefined)
   }
 
@@ -117,10 +119,17 @@ export class SideBySide {
       if (isRandom && ++retries < RANDOM_RETRIES_MAX && !same) continue
       if (recorded !== undefined) this.onResponse('theirs', request, theirs)
       this.#recorder.add(request, isRandom ? [...seen.values()] : [theirs])
-      found.push(...this.#compare(request, ours, await this.#afterEquivalent(request, ours, theirs)))
+      const accepted = await this.#afterExplicit(request, ours, theirs)
+      found.push(...this.#compare(request, accepted, await this.#afterEquivalent(request, ours, theirs)))
       this.#comparedUrls.add(request.url)
       return found
     }
+  }
+
+  /** Our response to the explicit form of a write that only Consul accepts; otherwise `ours`. */
+  async #afterExplicit(request: Request, ours: RawResponse, theirs: RawResponse): Promise<RawResponse> {
+    const explicit = this.#explain(request, ours, theirs, this.#withExplicit)?.explicit?.(request)
+    return explicit === undefined ? ours : (await this.#ours.send(explicit)).response
   }
 
   /** Consul's response to the equivalent of a write that only Proconsul accepts; otherwise `theirs`. */

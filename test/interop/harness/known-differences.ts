@@ -21,6 +21,8 @@ export interface KnownDifference {
    * next, so that both keep the same state, and its response is compared instead.
    */
   equivalent?(request: Request, theirs: RawResponse): Request
+  /** The reverse, for a write that only Consul accepts: the request that Proconsul gets next. */
+  explicit?(request: Request): Request
 }
 
 const isErrorResponse = ({ status, headers }: RawResponse) => {
@@ -210,6 +212,18 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     request: /^GET .*\(%3F%3C/,
     reason: 'this Consul binary was built with a newer Go, which accepts more regular expressions',
     applies: (ours, theirs) => ours.status === 500 && theirs.status === 200,
+  },
+  {
+    request: /^(DELETE \/v1\/kv\/|PUT \/v1\/agent\/force-leave\/)/,
+    reason: 'a switch that widens a write is refused with a value that is neither true nor false',
+    applies: (ours) => ours.status === 400 && /^Invalid (recurse|prune): use true or false/.test(String(ours.body)),
+    explicit: (request) => ({ ...request, url: request.url.replace(/(?<=[?&](?:recurse|prune)=)[^&]*/, 'true') }),
+  },
+  {
+    request: /^PUT \/v1\/catalog\/deregister/,
+    reason: 'one empty ID does not select the whole node',
+    applies: (ours) => ours.status === 400 && ours.body.includes('ServiceID is empty'),
+    explicit: (request) => ({ ...request, body: String(request.body).replace(',"ServiceID":""', '') }),
   },
   {
     request: /^DELETE \/v1\/config\/.*cas=/,

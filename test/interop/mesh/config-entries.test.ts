@@ -74,5 +74,10 @@ test(`${ENTRY_REQUESTS.length} config entry and intention requests get the same 
   )
   // From Consul 1.18, a negative timeout means none.
   const later = 'PUT /v1/config {"Kind":"service-resolver","Name":"web","RequestTimeout":"-7s"}'
-  assert.deepEqual(different, [`${later}\n  ours:   true\n  theirs: refused`])
+  // Consul takes any name for that of the mesh entry.
+  const misnamed = 'DELETE /v1/config/mesh/none?cas=5'
+  assert.deepEqual(different, [
+    `${later}\n  ours:   true\n  theirs: refused`,
+    `${misnamed}\n  ours:   refused\n  theirs: false`,
+  ])
 })
