@@ -18,6 +18,7 @@ const LISTS: readonly [path: RegExp, resources: readonly ('node' | 'service' | '
   [/^(agent\/members|catalog\/nodes|coordinate\/nodes?)\b/, ['node']],
   [/^(agent\/services|catalog\/services|config\/[^/]+|connect\/intentions)$/, ['service']],
   [/^(agent\/checks|catalog\/(node|node-services|service)\/|health\/|internal\/ui\/services$)/, ['node', 'service']],
+  [/^(drains|catalog\/monitors)$/, ['node', 'service']],
   [/^event\/list$/, ['event']],
   [/^session\//, ['session']],
 ]
@@ -28,7 +29,7 @@ const ONE_SERVICE = /^(?:catalog\/service|health\/(?:service|checks|connect))\/(
 const AUTHORIZE_MS = 2000
 
 /** Whether the read has its own selection, which may be what left the result empty although it is flagged. */
-const SELECTS = /[?&](?:filter|node-meta|tag|passing)=/
+const SELECTS = /[?&](?:filter|node-meta|tag|passing|node|service)=/
 
 /**
  * For a command whose result is empty.

@@ -63,8 +63,9 @@ const monitors = command({
     if (format !== 'pretty' && format !== 'json') return fail(io, `Unknown format: ${format}`)
     if (serviceId && !node) return fail(io, '-service-id requires -node')
     if (selector === undefined) return fail(io, 'Must specify -service or -node')
-    return withAgent(io, flags, 'Error listing the monitors', async ({ catalog }) => {
+    return withAgent(io, flags, 'Error listing the monitors', async ({ catalog }, filtering) => {
       const reply = await catalog.monitors(selector)
+      if (reply.Monitors.length === 0 && (await filtering.isHidden())) return 1
       if (format === 'json') printJson(io, reply)
       else if (reply.Monitors.length === 0) io.err('No leases or external checks match the given query.')
       else printMonitors(io, reply.Monitors)

@@ -86,8 +86,9 @@ const list = command({
   async run(io, flags, args) {
     const problem = usageProblem(flags, args)
     if (problem !== undefined) return fail(io, problem)
-    return withAgent(io, flags, 'Error listing the drains', async ({ drains }) => {
+    return withAgent(io, flags, 'Error listing the drains', async ({ drains }, filtering) => {
       const { value } = await drains.list({ node: flags.node, service: flags.service, stale: flags.stale })
+      if (value.length === 0 && (await filtering.isHidden())) return 1
       if (flags.format === 'json') printJson(io, value)
       else if (value.length === 0)
         io.err('No drains match the given query. Drains that the token may not read are hidden.')

@@ -1,6 +1,6 @@
 /** What the commands for the history of the KV store share: their argument, errors and suggestions. */
 import { ApiError, type Consul, HistoryGoneError } from '../../api/index.ts'
-import { withAgent } from '../client.ts'
+import { type Filtering, withAgent } from '../client.ts'
 import type { Io } from '../command.ts'
 import type { HttpFlagValues } from '../http-flags.ts'
 import { escapeText, MISSING_PREFIX, shellWord } from './display.ts'
@@ -13,13 +13,12 @@ import { excludedIn, readableRules } from './exclusions.ts'
 export function withHistory(
   io: Io,
   flags: HttpFlagValues,
-  action: (consul: Consul) => Promise<void>,
+  action: (consul: Consul, filtering: Filtering) => Promise<void> | Promise<number | undefined>,
   tree?: string,
 ): Promise<number> {
-  return withAgent(io, flags, '', async (consul) => {
+  return withAgent(io, flags, '', async (consul, filtering) => {
     try {
-      await action(consul)
-      return 0
+      return (await action(consul, filtering)) ?? 0
     } catch (error) {
       if (!(error instanceof Error) || error instanceof TypeError) throw error
       // The agent's messages may quote keys.
@@ -40,8 +39,8 @@ function reasonOf(error: ApiError): string {
 }
 
 /**
- * Returns the only argument, without a leading slash. The whole store must be named as "/" or "", so that a forgotten
- * argument does not select it.
+ * Returns the only argument, without a leading slash. The whole store must be named as "/", so that a forgotten
+ * argument or an unset variable does not select it.
  */
 export function keyArgument(args: readonly string[], isPrefix: boolean): string {
   if (args.length > 1) throw new Error(`Too many arguments (expected 1, got ${args.length}). Flags go before the key.`)

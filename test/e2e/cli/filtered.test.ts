@@ -62,6 +62,16 @@ suite('results that ACLs have filtered', { timeout: 300_000 }, () => {
     })
   }
 
+  test('an empty list of drains or monitors, and an empty diff, are errors without a token', async () => {
+    assert.equal((await cli('kv retention -age=1h app/', MANAGEMENT)).code, 0)
+    const at = await cluster.consul.kv.position('app/')
+    for (const line of ['drain list', 'catalog monitors -service=web', `kv diff -at=${at} -recurse app/`]) {
+      const { code, err } = await cli(line)
+      assert.match(err, /^Error: nothing is visible/, line)
+      assert.deepEqual([code, (await cli(line, MANAGEMENT)).code], [1, 0], line)
+    }
+  })
+
   test('an empty result is a success if nothing is hidden from the token', async () => {
     assert.deepEqual(await cli('kv export none/', narrow), { code: 0, out: '[]\n', err: '' })
   })
