@@ -131,7 +131,7 @@ Control characters are printed as escapes, and binary values as their size and c
           return [existing(previous), existing(latest)]
         }
         const [before, after] = at === undefined ? await lastChange() : [await read(at), await read(to)]
-        if (before.length + after.length === 0 && (await filtering.isHidden())) return 1
+        if (before.length + after.length === 0 && (await filtering.isHidden())) return 'hidden' as const
         let differs = false
         for (const [from, current] of paired(before, after)) {
           const lines = diffLines((from ?? current)!.Key, from, current)
@@ -139,7 +139,7 @@ Control characters are printed as escapes, and binary values as their size and c
           differs ||= lines.length > 0
         }
         if (!differs) io.err('No differences in values or flags.')
-        return 0
+        return undefined
       },
       flags.recurse ? args[0] : undefined,
     ),

@@ -13,12 +13,12 @@ import { excludedIn, readableRules } from './exclusions.ts'
 export function withHistory(
   io: Io,
   flags: HttpFlagValues,
-  action: (consul: Consul, filtering: Filtering) => Promise<void> | Promise<number | undefined>,
+  action: (consul: Consul, filtering: Filtering) => Promise<void> | Promise<'hidden' | undefined>,
   tree?: string,
 ): Promise<number> {
   return withAgent(io, flags, '', async (consul, filtering) => {
     try {
-      return (await action(consul, filtering)) ?? 0
+      return (await action(consul, filtering)) === 'hidden' ? 1 : 0
     } catch (error) {
       if (!(error instanceof Error) || error instanceof TypeError) throw error
       // The agent's messages may quote keys.
