@@ -16,7 +16,6 @@ for (const [line, message] of [
   ['maint -disable -service=', /^-service is empty/],
   ['maint -enable -reason new disk -service=web', /^The flag -service follows an argument/],
   ['maint -enable -service=a -service=b', /^-service is given more than once/],
-  ['logout 0f3c', /^Unexpected argument\. /],
   ['keyring -remove=a b', /^Unexpected argument\. /],
   ['acl token delete -accessor-id=a b', /^Unexpected argument "b"/],
   ['acl token delete -accessor-id=a -accessor-id=b', /more than once/],

@@ -12,7 +12,7 @@ export const WITHOUT_ARGUMENTS: readonly string[] = [
     ['create', 'update', 'delete'].map((verb) => `acl ${noun} ${verb}`),
   ),
   ...['acl token clone', 'config delete', 'connect ca set-config', 'connect expose', 'connect redirect-traffic'],
-  ...['keyring', 'login', 'logout', 'maint', 'operator autopilot set-config', 'operator raft remove-peer'],
+  ...['keyring', 'maint', 'operator autopilot set-config', 'operator raft remove-peer'],
   ...['operator raft skip-entry', 'operator raft transfer-leader', 'peering delete', 'peering establish'],
   ...['peering generate-token', 'services export', 'tls cert create'],
 ]
@@ -94,5 +94,5 @@ function strayError(name: string, command: Command, argv: readonly string[], res
         ? 'To select a service, use -service=ID.'
         : 'This command takes only options. Quote a value that has spaces.'
   // The word may be a misplaced secret, such as a gossip key.
-  return `Unexpected argument${name === 'keyring' || name.startsWith('log') ? '' : ` ${quoteGo(stray)}`}. ${advice}`
+  return `Unexpected argument${name === 'keyring' ? '' : ` ${quoteGo(stray)}`}. ${advice}`
 }
