@@ -160,9 +160,9 @@ export function readFilter({ params }: RpcExchange): { Filter?: string } {
 }
 
 /** Reads `?peer`, which selects the catalog that is imported from that peer. */
-export function readPeer({ params }: RpcExchange): { PeerName?: string } {
+export function readPeer({ params }: RpcExchange): { PeerName: string } | undefined {
   const peer = params === NO_PARAMS ? '' : params.get('peer')
-  return peer === '' ? {} : { PeerName: peer }
+  return peer === '' ? undefined : { PeerName: peer }
 }
 
 /** Reads `?merge-central-config` for RPCs that support it. */
