@@ -3,6 +3,7 @@
  * ends in targets. Compilation also rejects inconsistent entries: mixed protocols, cycles, missing subsets. It is pure;
  * chain-entries.ts selects the entries. Source: Consul's agent/consul/discoverychain/compile.go.
  */
+import { type Recursion, recurse } from '../../base/recursion.ts'
 import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Nanos } from '../../base/text/units.ts'
 import type { MeshGatewayConfig } from '../../model/catalog/catalog.ts'
@@ -27,7 +28,7 @@ import {
   discoveryNode,
   discoveryTarget,
 } from '../../model/mesh/discovery-chain.ts'
-import type { ChainBudget } from './chain-budget.ts'
+import { type ChainBudget, ChainTooLarge } from './chain-budget.ts'
 import { customizationHash } from './customization-hash.ts'
 import { dropUnused, flattenSplitters, type Graph, rejectCycles } from './discovery-graph.ts'
 
@@ -36,7 +37,7 @@ export const DEFAULT_NAMESPACE = 'default'
 const PARTITION = 'default'
 export const DEFAULT_PROTOCOL = 'tcp'
 const CONNECT_TIMEOUT: Nanos = 5e9
-/** Maximum number of splitters in a chain, which bounds the recursion depth. */
+/** Maximum number of splitters in a chain that is flattened, which bounds the time for that. */
 const SPLITTERS_MAX = 500
 const ROUTES_PER_STEP = 256
 const ADVANCED_PROTOCOLS = new Set(['http', 'http2', 'grpc'])
@@ -64,6 +65,8 @@ export interface CompileRequest {
   overrideMeshGateway?: MeshGatewayConfig | undefined
   overrideProtocol?: string | undefined
   overrideConnectTimeout?: Nanos | undefined
+  /** Leaves nested splitters as they are. Such a chain has no limit of size, as applying the log requires. */
+  keepsNesting?: boolean
 }
 
 /** @throws ConsulError refused, if the entries are inconsistent */
@@ -135,7 +138,14 @@ class Compiler {
     const routes = this.nodes.get(start)!.Routes ?? []
     rejectCycles(this.nodes, start)
     if (routes.length > ROUTES_PER_STEP) yield
-    flattenSplitters(this.nodes, this.budget)
+    if (!request.keepsNesting) {
+      if (this.splitterNodes.size > SPLITTERS_MAX)
+        throw new ChainTooLarge(
+          'refused',
+          `discovery chain "${request.service}" has more than ${SPLITTERS_MAX} splitters`,
+        )
+      flattenSplitters(this.nodes, this.budget)
+    }
     // In a proxy's configuration, each route has its own copy of the splits, and of the hash policies.
     if (this.budget !== undefined) {
       const slice = new SliceCounter(ROUTES_PER_STEP)
@@ -289,10 +299,10 @@ class Compiler {
   }
 
   private splitterOrResolver(target: DiscoveryTarget): DiscoveryNode {
-    return this.splitter(target.Service) ?? this.resolver(target, false)
+    return recurse(this.splitter(target.Service)) ?? this.resolver(target, false)
   }
 
-  private splitter(service: string): DiscoveryNode | undefined {
+  private *splitter(service: string): Recursion<DiscoveryNode | undefined> {
     const name = nodeName(service)
     const known = this.splitterNodes.get(name)
     if (known !== undefined) return known
@@ -301,9 +311,6 @@ class Compiler {
     if (this.skipsRouting) {
       this.customized.protocol = true
       return undefined
-    }
-    if (this.splitterNodes.size >= SPLITTERS_MAX) {
-      throw refused(`discovery chain "${this.request.service}" has more than ${SPLITTERS_MAX} splitters`)
     }
     const Splits: DiscoverySplit[] = []
     const node = withDefaults(discoveryNode, { Type: 'splitter', Name: name })
@@ -315,7 +322,7 @@ class Compiler {
       Splits.push(compiled)
       const to = split.Service || service
       const next =
-        (to !== service && split.ServiceSubset === '' ? this.splitter(to) : undefined) ??
+        (to !== service && split.ServiceSubset === '' ? yield this.splitter(to) : undefined) ??
         this.resolver(this.target(to, split.ServiceSubset, DEFAULT_NAMESPACE, ''), false)
       compiled.NextNode = nodeKeyOf(next)
       // A splitter can have only one hash policy; the first one wins.
@@ -480,15 +487,26 @@ function defaultRoute(Service: string): ServiceRoute {
  * Returns the protocol in `proxy-defaults`. Its `Config` is untyped, so numbers and booleans are converted to strings.
  */
 export function globalProtocol(proxy: ProxyDefaults | undefined): string {
-  const config = proxy?.Config ?? null
-  if (config === null) return ''
-  const key = Object.hasOwn(config, 'protocol')
-    ? 'protocol'
-    : Object.keys(config).find((name) => name.toLowerCase() === 'protocol')
-  const value = key === undefined ? '' : config[key]
+  const value = configuredProtocol(proxy)
   if (typeof value === 'string') return value
   if (typeof value === 'number' || typeof value === 'bigint') return String(value)
   return typeof value === 'boolean' ? (value ? '1' : '0') : ''
+}
+
+/** Consul cannot convert a list or a map, and rejects the entry when it applies it. @throws ConsulError refused */
+export function validateGlobalProtocol(proxy: ProxyDefaults): void {
+  const value = configuredProtocol(proxy)
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return
+  const type = Array.isArray(value) ? '[]interface {}' : 'map[string]interface {}'
+  throw refused(`1 error(s) decoding:\n\n* 'protocol' expected type 'string', got unconvertible type '${type}'`)
+}
+
+function configuredProtocol(proxy: ProxyDefaults | undefined): unknown {
+  const config = proxy?.Config ?? {}
+  const key = Object.hasOwn(config, 'protocol')
+    ? 'protocol'
+    : Object.keys(config).find((name) => name.toLowerCase() === 'protocol')
+  return key === undefined ? '' : config[key]
 }
 
 function ownValue<T>(map: Record<string, T>, key: string): T | undefined {

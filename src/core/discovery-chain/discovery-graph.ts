@@ -3,11 +3,12 @@
  * unreachable nodes.
  */
 import { assert } from '../../base/assert.ts'
+import { type Recursion, recurse } from '../../base/recursion.ts'
 import type { HeaderModifiers } from '../../model/config-entries/common.ts'
 import { splitWeight } from '../../model/config-entries/rules-routing.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { DiscoveryNode, DiscoverySplit } from '../../model/mesh/discovery-chain.ts'
-import type { ChainBudget } from './chain-budget.ts'
+import { type ChainBudget, ChainTooLarge } from './chain-budget.ts'
 
 /** Nodes by `type:name`. */
 export type Graph = Map<string, DiscoveryNode>
@@ -24,17 +25,17 @@ export function rejectCycles(graph: Graph, start: string): void {
   const onPath = new Set<string>()
   /** Nodes known to lead to no cycle. Skipping them matters, since the number of paths can be exponential. */
   const acyclic = new Set<string>()
-  const visit = (key: string): void => {
+  function* visit(key: string): Recursion<void> {
     path.push(key)
     if (onPath.has(key)) throw new ConsulError('refused', `detected circular reference: [${path.join(' -> ')}]`)
     onPath.add(key)
     // Visit in reverse order like Consul, so that the error names the same cycle.
-    for (const next of nextNodes(nodeIn(graph, key)).reverse()) if (!acyclic.has(next)) visit(next)
+    for (const next of nextNodes(nodeIn(graph, key)).reverse()) if (!acyclic.has(next)) yield visit(next)
     onPath.delete(key)
     acyclic.add(key)
     path.pop()
   }
-  visit(start)
+  recurse(visit(start))
 }
 
 /**
@@ -63,7 +64,7 @@ export function flattenSplitters(graph: Graph, budget?: ChainBudget): void {
           flat.push(merged)
         }
         if (flat.length > SPLITS_MAX)
-          throw new ConsulError('refused', `splitter "${node.Name}" expands to more than ${SPLITS_MAX} splits`)
+          throw new ChainTooLarge('refused', `splitter "${node.Name}" expands to more than ${SPLITS_MAX} splits`)
       }
       node.Splits = flat
     }

@@ -218,7 +218,7 @@ export function* limitChains(
     if (entries.routers.size + entries.splitters.size + entries.resolvers.size === 0) continue
     budget.start(service)
     try {
-      yield* compileChainInSteps(validationRequest(service), entries, budget)
+      yield* compileChainInSteps({ ...validationRequest(service), keepsNesting: false }, entries, budget)
     } catch (error) {
       // Whether an inconsistent chain refuses the entry is decided when it is applied.
       if (error instanceof ChainTooLarge || !(error instanceof ConsulError)) throw error

@@ -28,6 +28,7 @@ import type { Authorizer, Resource } from '../../acl/authorizer.ts'
 import { trackVisibility } from '../../acl/denial-tracker.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
 import { authorizeOverrides, entryOverrides } from '../../acl/envoy-overrides.ts'
+import { validateGlobalProtocol } from '../../discovery-chain/discovery-chain.ts'
 import { compileFilter, filterSyntaxError, SERVICE_DEFAULTS_FIELDS } from '../../filter/filter.ts'
 import { deepEqual } from '../../store/catalog/same.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
@@ -192,6 +193,8 @@ function* proposeEntry(
     patternsError(normalized) ??
     certificateError(normalized, env)
   if (problem !== undefined) throw refused(problem)
+  // Kept out of the log, since a server of an earlier release would store it.
+  if (normalized.Kind === 'proxy-defaults') validateGlobalProtocol(normalized)
   yield
   for (const warning of entryWarnings(args.Entry)) env.warn?.(warning)
   const before = state.read((txn) => effectiveEntry(txn, normalized.Kind, normalized.Name))

@@ -46,6 +46,7 @@ export function validationRequest(service: string): CompileRequest {
     datacenter: ANY_DATACENTER,
     useInDatacenter: ANY_DATACENTER,
     trustDomain: ANY_TRUST_DOMAIN,
+    keepsNesting: true,
   }
 }
 

@@ -5,7 +5,7 @@ import type { Index } from '../../../base/text/units.ts'
 import type { Result } from '../../../model/command.ts'
 import { type ConfigEntry, type ConfigEntryRequest, isKnown } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { globalProtocol } from '../../discovery-chain/discovery-chain.ts'
+import { globalProtocol, validateGlobalProtocol } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import { configKey, configPrefix } from '../engine/tables.ts'
@@ -56,6 +56,7 @@ export function* upsertEntry(txn: WriteTxn, index: Index, requested: ConfigEntry
   // Consul's table rejects an empty name with this message.
   if (entry.Name === '') throw new ConsulError('refused', 'failed inserting config entry: object missing primary index')
   if (isKnown(entry)) yield* checkGraphInSlices(txn, { kind: entry.Kind, name: entry.Name, next: entry })
+  if (entry.Kind === 'proxy-defaults') validateGlobalProtocol(entry)
   // Every server derives `Protocol` from `Config` when storing. The validation above uses the value as submitted.
   if (entry.Kind === 'proxy-defaults') entry = { ...entry, Protocol: globalProtocol(entry) }
   yield* putInSlices(txn, index, entry)

@@ -5,10 +5,12 @@ import { type ConfigEntry, type ConfigEntryRequest, completeEntry } from '../../
 import type { CaRequest } from '../../../model/mesh/connect-ca.ts'
 import type { IntentionOp } from '../../../model/mesh/intention.ts'
 import { customizationHash } from '../../discovery-chain/customization-hash.ts'
+import { compileChain } from '../../discovery-chain/discovery-chain.ts'
 import { memoryRows } from '../engine/memory.ts'
 import { makeStore, type Store } from '../store.ts'
 import { sampleConfigEntries, sampleMeshRows } from '../testing/mesh-samples.ts'
 import { sampleService } from '../testing/samples.ts'
+import { chainEntries, validationRequest } from './chain-entries.ts'
 import { gatewayMappings } from './gateway-services.ts'
 import { matchingIntentions } from './intention.ts'
 
@@ -147,7 +149,7 @@ test("the customization hash of chain overrides matches Consul's", () => {
   assert.equal(customizationHash({ ...none, protocol: 'http2', connectTimeout: 7e9 }), 'da22bab0')
 })
 
-test('nested splitters are rejected before the number of splits explodes', () => {
+test('nested splitters are applied at any depth, but not flattened beyond a limit', () => {
   const rows = memoryRows()
   const store = makeStore(rows)
   const apply = applier(store)
@@ -158,17 +160,25 @@ test('nested splitters are rejected before the number of splits explodes', () =>
     apply('upsert', split(`a${i}`, `a${i - 1}`, `b${i - 1}`)),
     apply('upsert', split(`b${i}`, `a${i - 1}`, `b${i - 1}`)),
   ]).flat()
-  const refused = results.filter(({ kind }) => kind === 'failed')
-  assert.ok(refused.length > 0 && refused.length < results.length)
-  assert.match(refused[0]!.kind === 'failed' ? refused[0]!.message : '', /more than 10000 splits/)
+  assert.ok(results.every(({ kind }) => kind === 'bool'))
+  const compile = (name: string) =>
+    store.read((txn) => compileChain({ ...validationRequest(name), keepsNesting: false }, chainEntries(txn, name)))
+  assert.throws(() => compile('a29'), /more than 10000 splits/)
   const next = (i: number) =>
     completeEntry({ Kind: 'service-splitter', Name: `s${i}`, Splits: [{ Weight: 100, Service: `s${i - 1}` }] })
   rows.write((txn) => {
-    for (let i = 0; i < 499; i++) txn.put('config-entries', next(i))
+    for (let i = 0; i < 10_000; i++) txn.put('config-entries', next(i))
   })
-  assert.equal(apply('upsert', next(499)).kind, 'bool')
-  const last = apply('upsert', next(500))
-  assert.match(last.kind === 'failed' ? last.message : '', /more than 500 splitters/)
+  assert.equal(apply('upsert', next(10_000)).kind, 'bool')
+  assert.ok(compile('s499'))
+  assert.throws(() => compile('s500'), /more than 500 splitters/)
+})
+
+test('proxy-defaults whose protocol is a list or a map are rejected', () => {
+  const apply = applier(makeStore(memoryRows()))
+  const kindWith = (Protocol: unknown) =>
+    apply('upsert', completeEntry({ Kind: 'proxy-defaults', Name: 'global', Config: { Protocol } } as never)).kind
+  assert.deepEqual([[], ['http', 'tcp'], {}, null, 1.5].map(kindWith), ['failed', 'failed', 'failed', 'bool', 'bool'])
 })
 
 suite('intentions', () => {
