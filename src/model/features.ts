@@ -27,7 +27,7 @@ export const LEASES_TAG = 'proconsul_leases'
 /** A server's `primary_datacenter`, if its configuration sets one. */
 export const PRIMARY_TAG = 'proconsul_primary'
 /** Raise it with the first release that adds a feature below. */
-export const FEATURE_LEVEL = 13
+export const FEATURE_LEVEL = 14
 /** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
 export const EXACT_WATCHES_LEVEL = 3
 /** From this level on, a server loads the gateway mappings of a snapshot, and follows `KEEP_LISTED_SERVICES`. */
@@ -81,6 +81,8 @@ export const FEATURES = {
   'renewal-batches': { title: 'batches of lease renewals', level: 12 },
   /** Never refused: an agent removes its unsynced checks itself instead (core/local/unsynced-reporter.ts). */
   'unsynced-reports': { title: 'unsynced reports', level: 12 },
+  /** Consul 1.16 has them. A server without them rejects the log entry that the others apply. */
+  'template-conditions': { title: 'conditions in query templates', consul: [1, 9], level: 14 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

@@ -5,6 +5,8 @@ import { NO_METRICS } from '../../base/metrics/metrics.ts'
 import { allowAll, denyAll } from '../../core/acl/authorizer.ts'
 import type { TaggedMember } from '../../core/gossip/feature-support.ts'
 import { lanMember } from '../../core/gossip/members.ts'
+import { requestUse } from '../../core/methods/feature-uses.ts'
+import { NO_QUERY, TEMPLATE_TYPE } from '../../model/catalog/prepared-query.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import { staticToken } from '../acl/resolved-token.ts'
 import { makeFeatureGate } from './feature-gate.ts'
@@ -156,4 +158,23 @@ test('a server of 0.5.0 is reported only for the services that have strict tags'
   const args = { QueryIDOrName: 'q', Selection: { Region: '', Zone: '', Policies } }
   for (const { Service } of Policies) await watch('PreparedQuery.Execute', args, Promise.resolve({ Service } as never))
   assert.match(warned.join('\n'), /^db: a server does not support strict_tags[^\n]*$/)
+})
+
+test('a query template with a condition waits for the servers of 0.7.0, and not for Consul 1.16', () => {
+  const useOf = (Service: string) =>
+    requestUse('PreparedQuery.Apply', {
+      Op: 'create',
+      Query: {
+        ...NO_QUERY,
+        Template: { ...NO_QUERY.Template, Type: TEMPLATE_TYPE },
+        Service: { ...NO_QUERY.Service, Service: Service.replaceAll('@', '$') },
+      },
+    })
+  for (const plain of ['@{name.full}', '@{match(1)}=@{match(2)}', '@{"true?"}', '@{?}'])
+    assert.equal(useOf(plain), undefined)
+  const earlier: TaggedMember = { name: 'earlier', tags: { ...CURRENT, proconsul_ft: '13' }, status: 'alive' }
+  for (const text of ['@{"1" ? 1 : 2}', '@{true}', '@{1 < 2}', '@{!"1"}']) {
+    assert.match(gateOf([ours, earlier]).refusal(useOf(text)!)!, /^conditions in query templates cannot be used yet/)
+    assert.equal(gateOf([ours, consul('1.16.4')]).refusal(useOf(text)!), undefined)
+  }
 })

@@ -3,6 +3,7 @@
  * `-x=v` and `-x v`; booleans take a value only with `=`. Parsing stops at `--` or at the first non-flag argument.
  * Sources: Go's flag/flag.go, Consul's command/flags and agent/config/flagset.go.
  */
+import { parseInteger } from './numbers.ts'
 import { quoteGo } from './quote.ts'
 
 export { quoteGo }
@@ -188,19 +189,6 @@ function numberError(spec: FlagSpec, text: string, problem: 'parse error' | 'val
     spec.kind as 'bool' | 'int' | 'uint64' | 'float'
   ]
   return `strconv.${reader}: parsing ${quoteGo(text)}: ${problem === 'parse error' ? 'invalid syntax' : problem}`
-}
-
-const DECIMAL = /^[+-]?\d+$/
-/** Go's base 0: a prefix selects the base, a leading 0 means octal, and underscores may separate digits. */
-const ANY_BASE = /^[+-]?(?:0[xX](?:_?[0-9a-fA-F])+|0[bB](?:_?[01])+|0[oO](?:_?[0-7])+|0(?:_?[0-7])*|[1-9](?:_?\d)*)$/
-
-function parseInteger(text: string, anyBase: boolean): bigint | undefined {
-  if (!(anyBase ? ANY_BASE : DECIMAL).test(text)) return undefined
-  const negative = text.startsWith('-')
-  let digits = text.replace(/^[+-]/, '')
-  if (anyBase) digits = digits.replaceAll('_', '').replace(/^0(?=\d)/, '0o')
-  const value = BigInt(digits)
-  return negative ? -value : value
 }
 
 function parseFloatText(text: string): number | undefined {

@@ -72,10 +72,23 @@ export function compileGoRegexp(pattern: string): GoRegexp {
 }
 
 /**
- * Compiles without a budget: what is stored or in the log stays valid, whichever version accepted it.
+ * Compiles without a budget: what is stored stays valid, whichever version of Proconsul accepted it.
  * @throws GoRegexpError with Go's error message
  */
 export function compileStoredGoRegexp(pattern: string): GoRegexp {
+  return compileLoggedGoRegexp(withinLength(pattern))
+}
+
+function withinLength(pattern: string): string {
+  if (pattern.length > PATTERN_LENGTH_MAX) throw new GoRegexpError('expression too large', pattern)
+  return pattern
+}
+
+/**
+ * Has only Go's limits, for a pattern that decides whether a log entry is accepted.
+ * @throws GoRegexpError with Go's error message
+ */
+export function compileLoggedGoRegexp(pattern: string): GoRegexp {
   if (pattern === '') return MATCH_ALL
   const cached = programs.get(pattern)
   if (cached !== undefined) return cached
@@ -101,7 +114,7 @@ export function storedPatternError(pattern: string): string | undefined {
 
 function parseError(pattern: string): string {
   try {
-    parse(pattern)
+    parse(withinLength(pattern))
     return ''
   } catch (error) {
     if (!(error instanceof GoRegexpError)) throw error
@@ -141,7 +154,6 @@ const NAMES = /\\Q[\s\S]*?(?:\\E|$)|\\[\s\S]|\[\^?\]?(?:\[:\^?\w+:\]|\\[\s\S]|[^
 
 /** A set of one pattern, since a set parses and compiles separately, and prepares none of the library's matchers. */
 function parse(pattern: string): RE2Set {
-  if (pattern.length > PATTERN_LENGTH_MAX) throw new GoRegexpError('expression too large', pattern)
   const { RE2Set, RE2JSSyntaxException } = loadRegexpEngine()
   try {
     const set = new RE2Set()

@@ -25,7 +25,7 @@ const TAGS = {
   id: 'f4ad7f44-05c4-1c73-75e9-1915aed7b146',
   port: '25002',
   proconsul: '1',
-  proconsul_ft: '13',
+  proconsul_ft: '14',
   raft_vsn: '3',
   role: 'consul',
   segment: '',

@@ -13,8 +13,8 @@ import { refused } from '../../model/errors.ts'
 import { IDENTITY_NAME, POLICY_NAME, ROLE_NAME } from '../acl/names.ts'
 import { templatedPolicyError } from '../acl/templated.ts'
 import { filterValidationError, matchesStored } from '../filter/filter.ts'
+import { HilError, interpolate } from '../hil/hil.ts'
 import type { Identity } from './identity.ts'
-import { interpolate, TemplateError } from './template.ts'
 
 const NAMES = { service: IDENTITY_NAME, node: IDENTITY_NAME, role: ROLE_NAME, policy: POLICY_NAME } as const
 const TEMPLATED = 'templated-policy'
@@ -50,7 +50,7 @@ export function bindingRuleError(rule: AclBindingRule, blank: Identity): string 
   try {
     return NAMES[BindType].test(interpolate(BindName, names)) ? undefined : invalid('invalid BindName')
   } catch (error) {
-    if (error instanceof TemplateError) return invalid(`invalid BindName: ${error.message}`)
+    if (error instanceof HilError) return invalid(`invalid BindName: ${error.message}`)
     throw error
   }
 }
@@ -123,7 +123,7 @@ function boundTemplate(
     const use = { TemplateID: '', TemplateName: BindName, TemplateVariables: { Name }, Datacenters: null }
     return templatedPolicyError(use) ?? use
   } catch (error) {
-    if (error instanceof TemplateError) return `invalid BindVars: ${error.message}`
+    if (error instanceof HilError) return `invalid BindVars: ${error.message}`
     throw error
   }
 }
@@ -136,7 +136,7 @@ function boundName(type: string, template: string, names: Record<string, string>
   try {
     name = interpolate(template, names)
   } catch (error) {
-    if (error instanceof TemplateError) throw refused(`cannot compute ${target}: ${error.message}`, 'server-failure')
+    if (error instanceof HilError) throw refused(`cannot compute ${target}: ${error.message}`, 'server-failure')
     throw error
   }
   if (!NAMES[type].test(name)) throw refused(`computed ${target} is invalid: ${quoteGo(name)}`)

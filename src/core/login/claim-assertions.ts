@@ -1,8 +1,8 @@
 /** Evaluates the claim assertions of auto-config: filter expressions into which a request's names are interpolated. */
 import { ConsulError } from '../../model/errors.ts'
 import { matchesNow } from '../filter/filter.ts'
+import { interpolate } from '../hil/hil.ts'
 import type { Identity } from './identity.ts'
-import { interpolate } from './template.ts'
 
 /** These would end a string of the expression, or start an escape in it. */
 const STRING_SYNTAX = /[`'"\\\s]/

@@ -1,7 +1,7 @@
 /** Evaluates an auth method's `TokenNameFormat`, which may use the variables of bind names, and the method's own. */
 import type { AclAuthMethod } from '../../model/acl/acl.ts'
 import { refused } from '../../model/errors.ts'
-import { interpolate, TemplateError } from './template.ts'
+import { HilError, interpolate } from '../hil/hil.ts'
 
 /** Of the format, and of the name, which is cut there: the caller chooses its variables. */
 const CHARS_MAX = 4096
@@ -15,6 +15,6 @@ export function tokenName({ TokenNameFormat, Name, Type }: AclAuthMethod, names:
     const name = interpolate(TokenNameFormat, { ...names, auth_method_name: Name, auth_method_type: Type })
     return name.slice(0, CHARS_MAX)
   } catch (error) {
-    throw error instanceof TemplateError ? invalid(error.message) : error
+    throw error instanceof HilError ? invalid(error.message) : error
   }
 }

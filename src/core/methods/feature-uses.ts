@@ -2,6 +2,7 @@
 
 import type { AclAuthMethod, AclBindingRule, AclRole, AclToken } from '../../model/acl/acl.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
+import type { PreparedQuery } from '../../model/catalog/prepared-query.ts'
 import type { NodeService } from '../../model/catalog/service.ts'
 import { DRAIN_PREFIX } from '../../model/cluster/system-metadata.ts'
 import { intentionPermission } from '../../model/config-entries/intentions.ts'
@@ -11,6 +12,7 @@ import { list, type Version } from '../../model/fields.ts'
 import { DEFAULT_RANGES, RANGES_KEY } from '../../model/mesh/virtual-ranges.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import type { TxnOp } from '../../model/txn.ts'
+import { isTemplate, usesConditions } from '../store/catalog/query-template.ts'
 import type { TableName, Tables } from '../store/engine/rows.ts'
 import { EXPIRY_CLOCK_KEY } from '../store/kv/expiry-clock.ts'
 
@@ -58,6 +60,10 @@ function checkUse(check: HealthCheck | null | undefined): FeatureUse | undefined
   return check?.Definition?.SessionName ? SESSION_CHECK_USE : undefined
 }
 
+function queryUse(query: PreparedQuery): FeatureUse | undefined {
+  return isTemplate(query) && usesConditions(query) ? { feature: 'template-conditions' } : undefined
+}
+
 const EXPIRY_USE: FeatureUse = { feature: 'kv-expiry' }
 
 /** Only `set` and `cas` store the service of an operation. */
@@ -78,6 +84,7 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
   'ACL.TokenSet': ({ ACLToken }) => tokenUse(ACLToken),
   'ConfigEntry.Apply': ({ Entry }) => entryUse(Entry),
   'Intention.Apply': ({ Intention }) => latestUse(laterPartsOf(PERMISSIONS, Intention?.Permissions)),
+  'PreparedQuery.Apply': ({ Op, Query }) => (Op === 'delete' || !Query ? undefined : queryUse(Query)),
   'KVS.Page': () => ({ feature: 'kv-paging' }),
   'KVS.Count': () => ({ feature: 'kv-paging' }),
   'Operator.SetFeatureGate': ({ Enabled }) => (Enabled ? { feature: 'feature-gates' } : undefined),
@@ -163,5 +170,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   drains: { 'system-metadata': ({ Key }) => (Key.startsWith(DRAIN_PREFIX) ? DRAIN_USE : undefined) },
   'renewal-batches': {},
   'unsynced-reports': {},
+  'template-conditions': { 'prepared-queries': queryUse },
   'acl-cas': {},
 }

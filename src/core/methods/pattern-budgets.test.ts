@@ -224,3 +224,33 @@ test('generated lists of names are compiled in slices, as comparisons and as one
     assert.throws(() => drain(compileFilter(`${expression} or`, NODE_FIELDS)!.select([])), { name: 'ConsulError' })
   }
 })
+
+test('what applying the log would accept beyond a limit, or reject, is refused before the proposal', () => {
+  const cluster = makeCluster()
+  const assertRefused = (run: () => unknown, message: RegExp) => {
+    const { applied } = cluster.store
+    assert.throws(run, message)
+    assert.equal(cluster.store.applied, applied)
+  }
+  const create = (Regexp: string) => () =>
+    cluster.call('PreparedQuery.Apply', { Op: 'create', Query: template('a', Regexp) })
+  const set = (entry: object) => () =>
+    cluster.call('ConfigEntry.Apply', { Op: 'upsert', Entry: completeEntry(entry as never) })
+  assertRefused(create('a'.repeat(10_001)), /Template.Regexp is limited to 10000 characters/)
+  assertRefused(create('('), /raft apply failed: failed compiling template: Bad Regexp/)
+  assertRefused(set({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: {} } }), /'protocol' expected type/)
+
+  const apply = (entry: object) =>
+    cluster.store.apply(cluster.store.applied + 1, {
+      type: 'ConfigEntry',
+      body: { Op: 'upsert', Datacenter: 'dc1', Entry: completeEntry(entry as never) },
+    })
+  const splitter = (i: number) => ({
+    Kind: 'service-splitter',
+    Name: `s${i}`,
+    Splits: [{ Weight: 100, Service: `s${i + 1}` }],
+  })
+  apply({ Kind: 'proxy-defaults', Name: 'global', Protocol: 'http', Config: { protocol: 'http' } })
+  for (let i = 1; i <= 500; i++) apply(splitter(i))
+  assertRefused(set(splitter(0)), /more than 500 splitters/)
+})

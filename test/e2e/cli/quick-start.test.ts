@@ -249,7 +249,7 @@ describe('consul agent -dev', () => {
     assert.equal(head, 'Node                Address          Status  Tags')
     const tags =
       `acls=0,ap=default,build=1.16.4:,dc=dc1,ft_fs=1,ft_si=1,id=${UUID},port=${ports.server},proconsul=1,` +
-      'proconsul_data=[0-9a-f]{16},proconsul_ft=13,proconsul_v=[0-9.]+,' +
+      'proconsul_data=[0-9a-f]{16},proconsul_ft=14,proconsul_v=[0-9.]+,' +
       `raft_vsn=3,role=consul,segment=<all>,vsn=2,vsn_max=3,vsn_min=2,wan_join_port=${ports.serfWan}`
     assert.match(row!, new RegExp(`^${NODE}  127\\.0\\.0\\.1:${ports.serfLan}  alive   ${tags}$`))
   })

@@ -4,9 +4,9 @@
  */
 import { quoteGo } from '../../../base/go/quote.ts'
 import { filterValidationError } from '../../../core/filter/filter.ts'
+import { HilError, interpolate } from '../../../core/hil/hil.ts'
 import { configOf } from '../../../core/login/config.ts'
 import { blankIdentity } from '../../../core/login/identity.ts'
-import { interpolate, TemplateError } from '../../../core/login/template.ts'
 import type { AclAuthMethod } from '../../../model/acl/acl.ts'
 import type { Reader } from '../input/reader.ts'
 import { type Settings, settingAt } from '../input/settings.ts'
@@ -137,7 +137,7 @@ function assertionError(assertion: string, validate: (filled: string) => string 
   try {
     return validate(interpolate(assertion, { node: 'fake', segment: 'fake', partition: 'fake' }))
   } catch (error) {
-    if (error instanceof TemplateError) return error.message
+    if (error instanceof HilError) return error.message
     throw error
   }
 }

@@ -35,7 +35,7 @@ import { foldTags, hasTags, matchesMeta, metaPairs } from '../../store/catalog/c
 import { checkServiceNodesInSlices } from '../../store/catalog/health-reads.ts'
 import { metadataError } from '../../store/catalog/metadata.ts'
 import { queryGet, queryList, resolveQuery } from '../../store/catalog/prepared-query.ts'
-import { templateBudgetError } from '../../store/catalog/query-template.ts'
+import { isTemplate, templateProblem, templateSizeError } from '../../store/catalog/query-template.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { CHEAP_ROWS_MAX, filterRows, mapRows } from '../../store/engine/slices.ts'
 import { connectInstancesInSlices } from '../../store/mesh/connect-reads.ts'
@@ -51,6 +51,7 @@ import {
 import { importedAuthorizer, requestedCatalog } from './imported.ts'
 import { sortByDistance } from './near.ts'
 
+const APPLY_FAILED = 'raft apply failed: '
 const REDACTED_TOKEN = '<hidden>'
 /** The source node is moved to the front if it is among this many nearest results. */
 const SOURCE_NODE_DEPTH = 10
@@ -60,7 +61,7 @@ type ExecuteResult = FoundOnce<'PreparedQuery.Execute'>
 export const preparedQueryMethods = {
   'PreparedQuery.Apply': {
     kind: 'write',
-    errorPrefix: 'raft apply failed: ',
+    errorPrefix: APPLY_FAILED,
     propose: (txn, args, authorizer, env) => ({
       command: { type: 'PreparedQuery', body: validateRequest(txn, args, authorizer, env) },
     }),
@@ -138,8 +139,9 @@ function validateRequest(
   switch (args.Op) {
     case 'create':
     case 'update': {
-      const problem = queryError(query) ?? templateBudgetError(query)
+      const problem = queryError(query)
       if (problem !== undefined) throw refused(`Invalid prepared query: ${problem}`)
+      if (isTemplate(query)) validateTemplate(query)
       break
     }
     case 'delete':
@@ -148,6 +150,15 @@ function validateRequest(
       throw refused(`Unknown prepared query operation: ${String(args.Op)}`)
   }
   return { ...args, Query: query }
+}
+
+/** An invalid template stays out of the log, since a server of another version might accept it. */
+function validateTemplate(query: PreparedQuery): void {
+  const tooLarge = templateSizeError(query)
+  const problem = tooLarge === undefined ? templateProblem(query) : { message: tooLarge, isLimit: true }
+  if (problem === undefined) return
+  const prefix = problem.isLimit ? 'Invalid prepared query' : `${APPLY_FAILED}failed compiling template`
+  throw refused(`${prefix}: ${problem.message}`)
 }
 
 function unusedId(txn: ReadTxn, env: Env): string {

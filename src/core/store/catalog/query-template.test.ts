@@ -1,4 +1,4 @@
-/** Tests template evaluation. The expected values were recorded from Consul 1.8.7. */
+/** Tests template evaluation. test/interop/languages compares generated templates with Consul 1.16.4. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import type { PreparedQuery } from '../../../model/catalog/prepared-query.ts'
@@ -32,7 +32,7 @@ suite('templates', () => {
     ['@{agent.segment}x', 'segx'],
     ['é@{name.suffix}é', 'éabcé'],
     ['$@{a}', withDollar('@{a}')],
-    ['$', ''],
+    ['$', '$'],
     ['$$', '$'],
     ['$x $', '$x $'],
     ['a$$b', 'a$b'],
@@ -43,7 +43,8 @@ suite('templates', () => {
     ['a"b\\n', 'a"b\\n'],
     ['@{"$"}', '$'],
     ['@{"a\\"b\\nc"}', 'a"b\nc'],
-    ['@{"a\\q"}', 'a\\q'],
+    ['@{match(2) == "" ? "primary" : match(2)}', 'primary'],
+    ['@{!true || name.suffix != "" && 1 < 1.5}', 'true'],
     ['@{"x@{name.full}y"}', 'xtplabcy'],
     ['@{"a@{"b"}c"}', 'abc'],
     ['@{"@{1+1}"}', '2'],
@@ -63,8 +64,8 @@ suite('templates', () => {
     ['@{1.50}', '1.5'],
     ['@{1.0}', '1'],
     ['@{1.5+1}', '2.5'],
-    ['@{1 + 1.5}', '2'],
-    ['@{5-1.5}', '4'],
+    ['@{1 + 1.5}', '2.5'],
+    ['@{5-1.5}', '3.5'],
     ['@{7.0/2}', '3.5'],
     ['@{100000000.0*10000000000000000}', '1e+24'],
   ] as const) {
@@ -75,18 +76,8 @@ suite('templates', () => {
   }
 
   for (const [text, error] of [
-    ['@{', "Bad format '@{' in Service.Service: parse error: syntax error"],
-    ['@{}', "Bad format '@{}' in Service.Service: parse error: syntax error"],
-    ['@{name.full', "Bad format '@{name.full' in Service.Service: parse error: syntax error"],
-    ['@{"abc}', `Bad format '@{"abc}' in Service.Service: parse error: syntax error`],
-    ['@{name .full}', "Bad format '@{name .full}' in Service.Service: parse error: syntax error"],
-    ['@{1e5}', "Bad format '@{1e5}' in Service.Service: parse error: syntax error"],
-    ['@{1.5.2}', "Bad format '@{1.5.2}' in Service.Service: parse error: syntax error"],
-    ['@{99999999999999999999}', "Bad format '@{99999999999999999999}' in Service.Service: parse error: syntax error"],
-    ['@{!true}', "Bad format '@{!true}' in Service.Service: parse error: syntax error"],
-    ['@{name.full,1}', "Bad format '@{name.full,1}' in Service.Service: parse error: syntax error"],
-    ['@{1 == 1}', "Bad format '@{1 == 1}' in Service.Service: parse error: syntax error"],
-    ['@{true}', "Bad evaluation for '@{true}' in Service.Service: 1:3: unknown variable accessed: true"],
+    ['@{', "Bad format '@{' in Service.Service: parse error at 1:3: expected expression but found end of string"],
+    ['@{"a\\q"}', `Bad format '@{"a\\q"}' in Service.Service: parse error at 1:5: invalid backslash escape sequence`],
     ['@{name.*}', "Bad evaluation for '@{name.*}' in Service.Service: 1:3: unknown variable accessed: name.*"],
     ['@{a-b}', "Bad evaluation for '@{a-b}' in Service.Service: 1:3: unknown variable accessed: a-b"],
     ['@{foo(1)}', "Bad evaluation for '@{foo(1)}' in Service.Service: 1:3: unknown function called: foo"],
@@ -94,7 +85,7 @@ suite('templates', () => {
     ['@{match(1,2)}', "Bad evaluation for '@{match(1,2)}' in Service.Service: 1:3: match: expected 1 arguments, got 2"],
     [
       '@{name.full[0]}',
-      "Bad evaluation for '@{name.full[0]}' in Service.Service: At column 3, line 1: invalid index operation into non-indexable type: TypeString",
+      "Bad evaluation for '@{name.full[0]}' in Service.Service: At column 12, line 1: invalid index operation into non-indexable type: TypeString",
     ],
     [
       '@{"a"+1}',
@@ -108,7 +99,7 @@ suite('templates', () => {
     test(`${text} is rejected`, () => assert.equal(compileTemplate(template(text)), withDollar(error)))
   }
 
-  test('rejects division by zero, which would crash Consul', () => {
+  test('rejects division by zero', () => {
     for (const text of ['@{1/0}', '@{1%0}', '@{1/(2-2)}']) assert.match(String(compileTemplate(template(text))), /zero/)
   })
 
@@ -156,9 +147,29 @@ suite('templates', () => {
     assert.equal(compileTemplate(template('x', '(')), 'Bad Regexp: error parsing regexp: missing closing ): `(`')
   })
 
-  test('rejects excessive nesting', () => {
-    for (const deep of ['('.repeat(5000), '-'.repeat(5000), '"@{'.repeat(5000)]) {
-      assert.match(String(compileTemplate(template(`@{${deep}`))), /nested too deeply/)
+  test('interpolates the peer and the failover targets', () => {
+    const suffix = withDollar('@{name.suffix}')
+    const Failover = { NearestN: 0, Datacenters: null, Targets: [{ Peer: suffix, Datacenter: `dc-${suffix}` }] }
+    const found = rendered(template('s', '', { Peer: suffix, Failover })) as PreparedQuery['Service']
+    assert.deepEqual([found.Peer, found.Failover.Targets], ['abc', [{ Peer: 'abc', Datacenter: 'dc-abc' }]])
+    assert.match(String(compileTemplate(template('s', '', { Peer: withDollar('@{') }))), /in Service\.Peer/)
+  })
+
+  test('accepts any depth of nesting and any length of a pattern, as Consul does', () => {
+    const depth = 20_000
+    for (const [open, close] of [
+      ['(', ')'],
+      ['--', ''],
+      ['"@{', '}"'],
+      ['false?0:', ''],
+    ] as const) {
+      const found = rendered(template(`@{${open.repeat(depth)}1${close.repeat(depth)}}`))
+      assert.equal((found as { Service: string }).Service, '1')
     }
+    const hosts = Array.from({ length: 2000 }, (_, i) => `host-${i}`).join('|')
+    assert.equal(
+      (rendered(template('@{match(1)}', `^tpl(${hosts})$`), 'tplhost-7') as { Service: string }).Service,
+      'host-7',
+    )
   })
 })

@@ -6,10 +6,15 @@
 
 import { COMPILE_COST_MAX, PATTERN_LENGTH_MAX, TEMPLATE_CHARS_MAX } from '../../../base/limits/table.ts'
 import { compileBudgetError, MatchBudgetError, MatchMeter } from '../../../base/regexp/budget.ts'
-import { compileStoredGoRegexp, type GoRegexp, GoRegexpError } from '../../../base/regexp/regexp.ts'
-import { type PreparedQuery, type ServiceQuery, TEMPLATE_TYPE } from '../../../model/catalog/prepared-query.ts'
+import { compileLoggedGoRegexp, type GoRegexp, GoRegexpError } from '../../../base/regexp/regexp.ts'
+import {
+  type PreparedQuery,
+  type QueryFailoverTarget,
+  type ServiceQuery,
+  TEMPLATE_TYPE,
+} from '../../../model/catalog/prepared-query.ts'
 import type { QuerySource } from '../../../model/query.ts'
-import { type Expression, evaluateHil, HilError, parseHil } from '../../hil/hil.ts'
+import { type Expression, evaluateHil, HilError, hasConditions, parseHil } from '../../hil/hil.ts'
 
 export function isTemplate(query: PreparedQuery): boolean {
   return query.Template.Type !== ''
@@ -54,7 +59,7 @@ export function compileTemplate(query: PreparedQuery, limited = false): Compiled
       }
       return text
     })
-    const regexp = compileStoredGoRegexp(query.Template.Regexp)
+    const regexp = compileLoggedGoRegexp(query.Template.Regexp)
     const compiled: Compiled = {
       query,
       expressions,
@@ -69,24 +74,45 @@ export function compileTemplate(query: PreparedQuery, limited = false): Compiled
   }
 }
 
-/** Refuses a new template that is too expensive. Applying the log never does. */
-export function templateBudgetError(query: PreparedQuery): string | undefined {
+/** Refuses a new template that is too expensive to compile. Applying the log never does. */
+export function templateSizeError(query: PreparedQuery): string | undefined {
   const { Regexp } = query.Template
-  if (!isTemplate(query) || Regexp.length > PATTERN_LENGTH_MAX) return undefined
+  if (Regexp.length > PATTERN_LENGTH_MAX) return `Template.Regexp is limited to ${PATTERN_LENGTH_MAX} characters`
   let chars = 0
   mapStrings(query.Service, (path, text) => {
     chars += path.length + text.length
     return text
   })
   if (chars > TEMPLATE_CHARS_MAX) return `the strings of a template are limited to ${TEMPLATE_CHARS_MAX} characters`
-  return (
-    compileBudgetError([Regexp]) ??
-    orLimitError(() => {
-      // Applying the entry reports any other error.
-      compileTemplate(query, true)
-      return undefined
-    })
-  )
+  return compileBudgetError([Regexp])
+}
+
+export interface TemplateProblem {
+  message: string
+  /** The template is valid, but executing it exceeds a limit. */
+  isLimit: boolean
+}
+
+/** Says why a template cannot be executed even for its own name. */
+export function templateProblem(query: PreparedQuery): TemplateProblem | undefined {
+  const found = orLimitError(() => ({ compiled: compileTemplate(query, true) }))
+  if (typeof found === 'string') return { message: found, isLimit: true }
+  return typeof found.compiled === 'string' ? { message: found.compiled, isLimit: false } : undefined
+}
+
+const CONDITION = /[?=<>!&|]|true|false/
+/** `usesConditions` runs before a request is authorized, so it judges more text than this by its characters alone. */
+const PARSED_CHARS_MAX = 4096
+
+/** Whether a template has a conditional, a comparison or a boolean. */
+export function usesConditions(query: PreparedQuery): boolean {
+  const candidates: string[] = []
+  mapStrings(query.Service, (_, text) => {
+    const start = text.indexOf('${')
+    if (start >= 0 && CONDITION.test(text.slice(start, text.lastIndexOf('}')))) candidates.push(text)
+    return text
+  })
+  return candidates.join('').length > PARSED_CHARS_MAX || candidates.some(hasConditions)
 }
 
 function orLimitError<T>(run: () => T): T | string {
@@ -111,7 +137,7 @@ export function renderTemplate(query: PreparedQuery, name: string, source: Query
 }
 
 function regexpOf({ query, oversized }: Compiled): GoRegexp {
-  return oversized ?? compileStoredGoRegexp(query.Template.Regexp)
+  return oversized ?? compileLoggedGoRegexp(query.Template.Regexp)
 }
 
 function render(compiled: Compiled, name: string, source: QuerySource, limited: boolean): PreparedQuery | string {
@@ -156,14 +182,25 @@ function mapStrings(service: ServiceQuery, transform: (path: string, text: strin
     texts?.map((text, i) => transform(`${path}[${i}]`, text)) ?? null
   const map = (path: string, texts: Record<string, string> | null) =>
     texts && Object.fromEntries(Object.entries(texts).map(([key, text]) => [key, transform(`${path}[${key}]`, text)]))
+  const { Failover, Peer, SamenessGroup } = service
+  const target = ({ Peer, Datacenter }: QueryFailoverTarget, i: number) => ({
+    Peer: transform(`.Failover.Targets[${i}].Peer`, Peer),
+    Datacenter: transform(`.Failover.Targets[${i}].Datacenter`, Datacenter),
+  })
   return {
     ...service,
     Service: transform('.Service', service.Service),
-    Failover: { ...service.Failover, Datacenters: list('.Failover.Datacenters', service.Failover.Datacenters) },
+    ...(SamenessGroup && { SamenessGroup: transform('.SamenessGroup', SamenessGroup) }),
+    Failover: {
+      ...Failover,
+      Datacenters: list('.Failover.Datacenters', Failover.Datacenters),
+      ...(Failover.Targets && { Targets: Failover.Targets.map(target) }),
+    },
     IgnoreCheckIDs: list('.IgnoreCheckIDs', service.IgnoreCheckIDs),
     Near: transform('.Near', service.Near),
     Tags: list('.Tags', service.Tags),
     NodeMeta: map('.NodeMeta', service.NodeMeta),
     ServiceMeta: map('.ServiceMeta', service.ServiceMeta),
+    ...(Peer && { Peer: transform('.Peer', Peer) }),
   }
 }

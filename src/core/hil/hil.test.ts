@@ -1,14 +1,14 @@
 /**
- * Tests bind name interpolation. test/interop/acl/login.test.ts compares more than two hundred templates with Consul.
+ * Tests interpolation. test/interop/languages compares generated templates with Consul.
  */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import { interpolate, TemplateError } from './template.ts'
+import { HilError, interpolate } from './hil.ts'
 
 const interpolation = (text: string) => `\x24{${text}}`
 
-suite('bind name templates', () => {
+suite('interpolation', () => {
   const names = { 'value.name': 'web', 'value.port': '80', empty: '' }
   for (const [template, expected] of [
     ['plain $$ and } stay', 'plain $$ and } stay'],
@@ -56,7 +56,7 @@ suite('bind name templates', () => {
     )
   })
 
-  test('throws only TemplateError on arbitrary input', () => {
+  test('throws only HilError on arbitrary input', () => {
     const unit = fc.constantFrom(
       '\x24{',
       '}',
@@ -84,13 +84,13 @@ suite('bind name templates', () => {
         try {
           assert.equal(typeof interpolate(template, names), 'string')
         } catch (error) {
-          assert.ok(error instanceof TemplateError, String(error))
+          assert.ok(error instanceof HilError, String(error))
         }
       }),
       { numRuns: 2000 },
     )
     for (const deep of ['(', '-', '!', `"\x24{`, 'f(', 'a?']) {
-      assert.throws(() => interpolate(`\x24{${deep.repeat(5000)}`, {}), TemplateError)
+      assert.throws(() => interpolate(`\x24{${deep.repeat(5000)}`, {}), HilError)
     }
   })
 })
