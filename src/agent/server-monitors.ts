@@ -9,6 +9,7 @@ import type { Pools } from './network/gossip/pools.ts'
 import type { NodeDeps } from './node.ts'
 import type { RaftState } from './raft/open.ts'
 import { watchOlderServers } from './server/older-servers.ts'
+import { watchUnusableTemplates } from './server/unusable-templates.ts'
 import { watchCaExpiry } from './telemetry/ca-expiry.ts'
 
 interface Observed {
@@ -29,5 +30,6 @@ export function startMonitors({ config, host, disposables }: NodeDeps, observed:
   disposables.defer(watchCaExpiry(host, activeRoot, config.telemetry.certificate, () => replica.role().leading))
   disposables.defer(measureUsage({ host, datacenter, version, store, caller, members, health, token }))
   disposables.defer(watchLaterVersions({ host, pools, replica, log }))
+  disposables.defer(watchUnusableTemplates({ host, store, log }))
   disposables.defer(watchOlderServers({ datacenter, pools, host, store, onLeader: (run) => replica.onRole(run), log }))
 }

@@ -35,7 +35,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   'core/retry': ['base', 'model'],
   'core/enrollment': ['base', 'model', 'core/gossip', 'core/store'],
   'core/servers': ['base', 'model', 'core/gossip'],
-  'core/login': ['base', 'model', 'core/acl', 'core/filter'],
+  'core/login': ['base', 'model', 'core/hil', 'core/acl', 'core/filter'],
   'core/methods': [
     'base',
     'model',
@@ -71,7 +71,20 @@ const MAY_IMPORT: Record<string, string[]> = {
   client: ['api', 'host', 'base'],
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** Code shared by the commands. */
-  cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model', 'cli/table.ts', 'cli/migrate/rollback'],
+  cli: [
+    'api',
+    'client',
+    'agent/*',
+    'host',
+    'wire/json',
+    'base',
+    'model',
+    'cli/table.ts',
+    'cli/migrate/rollback',
+    'cli/migrate/queries.ts',
+  ],
+  /** Compiles templates with the servers' own code. */
+  'cli/migrate/queries.ts': ['api', 'core/store', 'model'],
   /** Recognizes stored features with the servers' own code. */
   'cli/migrate/rollback': ['cli', 'api', 'agent/config', 'core/*', 'wire/*', 'host', 'base', 'model'],
   /** Runs the resolver itself if the agent cannot explain a name, and tries to join if the agent cannot. */

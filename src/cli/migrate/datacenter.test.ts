@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { connect } from '../../api/index.ts'
+import { NO_QUERY, TEMPLATE_TYPE } from '../../model/catalog/prepared-query.ts'
 import { CONFIG_KINDS, FIRST_KINDS } from '../../model/config-entries/config-entry.ts'
 import { checkDatacenter } from './datacenter.ts'
 import { formatFindings, isSafe } from './finding.ts'
@@ -22,6 +23,7 @@ const PLAIN: Responses = {
   '/v1/connect/ca/configuration': { Provider: 'consul', Config: {} },
   '/v1/acl/auth-methods': ACL_OFF,
   '/v1/connect/intentions': [],
+  '/v1/query': [],
   ...Object.fromEntries(CONFIG_KINDS.map((kind) => [`/v1/config/${kind}`, FIRST_KINDS.includes(kind) ? [] : NO_KIND])),
 }
 
@@ -210,4 +212,17 @@ suite('datacenter check', () => {
     assert.deepEqual(unseen, ['versions', 'Consul Enterprise', 'service mesh'])
     assert.match(text, /versions +the token lacks node:read: use a management token\n/)
   })
+})
+
+test('a query template that Proconsul cannot execute is missing', async () => {
+  const template = (Name: string, Service: string) => ({
+    ...NO_QUERY,
+    Name,
+    Template: { ...NO_QUERY.Template, Type: TEMPLATE_TYPE },
+    Service: { ...NO_QUERY.Service, Service },
+  })
+  const queries = [template('good', '\x24{true ? 1 : 2}'), template('bad', '\x24{upper(name.full)}')]
+  const { missing, text } = await check({ '/v1/query': queries })
+  assert.deepEqual(missing, ['query templates'])
+  assert.match(text, /query templates +bad: invalid/)
 })

@@ -9,6 +9,7 @@ import { checkConfigEntries } from './config-entries.ts'
 import { type Finding, NEEDS_MESH_WRITE, type Standing } from './finding.ts'
 import { featureGates, laterAclFields, laterClientAgents, virtualIps } from './later-features.ts'
 import { crossedIntentions, registeredOverrides } from './mesh.ts'
+import { unusableTemplates } from './queries.ts'
 
 /** Range of Consul versions tested in a mixed datacenter with Proconsul. */
 const TESTED_VERSIONS = { from: [1, 8], to: [1, 16] } as const
@@ -105,6 +106,15 @@ const CHECKS: Readonly<Record<string, Check>> = {
           `${consuls} these callers by "source => *"; add an exact intention for each pair`,
       )
     })
+  },
+
+  async 'query templates'(consul) {
+    const unusable = unusableTemplates((await consul.query.list({ stale: true })).value)
+    if (unusable.length === 0) return []
+    return finding(
+      'missing',
+      `${listed(unusable)}: invalid in Consul 1.16 or over Proconsul's limits, so lookups would fail`,
+    )
   },
 
   'config entries': checkConfigEntries,

@@ -107,6 +107,13 @@ export const FAILURES: readonly [message: RegExp, check: string, what: string, r
     'reference/cloud-auto-join.md',
   ],
   [
+    /^a stored query template cannot be executed/,
+    'query-templates',
+    'cannot execute a stored query template',
+    'Correct the template with PUT /v1/query/ID, or delete it.',
+    'guides/prepared-queries.md#one-query-for-many-services',
+  ],
+  [
     /auth method/,
     'auth-method',
     "cannot use an auth method's provider",
