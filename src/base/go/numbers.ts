@@ -24,7 +24,9 @@ export function parseInteger(text: string, anyBase: boolean): bigint | undefined
 /** A 64-bit integer in any base. */
 export function parseGoInt(text: string): bigint | NumberError {
   const value = parseInteger(text, true)
-  if (value === undefined) return 'invalid syntax'
+  // Go reports an overflow as soon as it occurs, even if an invalid character follows.
+  const overflows = () => BigInt(/^[+-]?([1-9]\d*)/.exec(text)?.[1] ?? 0) >= 2n ** 64n
+  if (value === undefined) return overflows() ? 'value out of range' : 'invalid syntax'
   return BigInt.asIntN(64, value) === value ? value : 'value out of range'
 }
 

@@ -24,7 +24,7 @@ interface Signature {
 }
 
 /** The conversions can be called by name. Calls of the one left out, and of the other built-ins, crash Consul. */
-const BUILTINS = new Map(
+const BUILTINS = new Map<string, Signature>(
   (Object.entries(CONVERTS) as [Type, Type[]][])
     .flatMap(([takes, all]) => all.map((returns) => [`__builtin_${takes}To${returns}`, { takes, returns }] as const))
     .filter(([name]) => name !== '__builtin_StringToInt'),

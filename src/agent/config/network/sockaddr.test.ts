@@ -63,7 +63,7 @@ const GOOD: Record<string, string> = {
   '{{ GetAllInterfaces | offset -2 | attr "name" }}': 'eth1.100',
   '{{ GetAllInterfaces | include "network" "172.16.0.0/12|192.168.0.0/16" | join "name" " " }}': 'docker0 eth1.100',
   '{{ GetAllInterfaces | exclude "rfc" "1918|4193|4291" | include "type" "ipv4|ipv6" | join "name" " " }}':
-    'lo lo eth0 eth0',
+    'lo eth0 eth0',
 }
 
 const BAD: Record<string, RegExp> = {
@@ -73,7 +73,7 @@ const BAD: Record<string, RegExp> = {
   '{{ GetPrivateIP "x" }}': /unsupported template/,
   '{{ GetAllInterfaces }}': /yields a list of interfaces/,
   '{{ GetPrivateIP | attr "address" }}': /cannot apply a filter to an address/,
-  '{{ GetAllInterfaces | include "network" "10.0.0.0" | attr "address" }}': /"10.0.0.0" is not a valid network/,
+  '{{ GetAllInterfaces | include "network" "10.0.0" | attr "address" }}': /"10.0.0" is not a valid network/,
   '{{ GetAllInterfaces | include "port" "8" | attr "address" }}': /cannot be selected by "port"/,
   '{{ GetAllInterfaces | unique "type" | attr "address" }}': /unique requires "address" or "name"/,
   '{{ GetAllInterfaces | math "address" "1" | attr "address" }}': /requires an integer with a sign/,

@@ -4,8 +4,9 @@
  * configurations are supported; anything else is rejected with a list of what is.
  */
 import { BlockList, isIP } from 'node:net'
-import { quoteGo } from '../../../base/go/flags.ts'
+import { quoteGo, unquoteGo } from '../../../base/go/quote.ts'
 import { lazy } from '../../../base/lazy.ts'
+import { compileGoRegexp, GoRegexpError } from '../../../base/regexp/regexp.ts'
 import { attribute, type Interface, TemplateError, withMath } from './sockaddr-values.ts'
 
 export type { Interface } from './sockaddr-values.ts'
@@ -29,12 +30,20 @@ export function expandTemplate(
     }
   }
   try {
-    const expanded = text.replace(TEMPLATE, (all, body: string, close: string) => (close === '' ? all : expand(body)))
+    const expanded = withoutTrimMarkers(text).replace(TEMPLATE, (all, body: string, close: string) =>
+      close === '' ? all : expand(body),
+    )
     return { text: expanded, missing }
   } catch (error) {
     if (error instanceof TemplateError) return { problem: error.message }
     throw error
   }
+}
+
+/** `{{- ` and ` -}}` remove the white space next to an action. */
+function withoutTrimMarkers(text: string): string {
+  const opened = text.split(/\{\{-(?=\s)/).reduce((before, after) => `${before.trimEnd()}{{${after}`)
+  return opened.split(/(?<=\s)-\}\}/).reduce((before, after) => `${before}}}${after.trimStart()}`)
 }
 
 class NothingFound extends TemplateError {}
@@ -69,7 +78,9 @@ function stagesOf(body: string): Stage[] {
     const token = TOKEN.exec(body)
     if (token === null) throw new TemplateError(UNSUPPORTED)
     const [, bar, quoted, raw, word] = token
-    if (bar === undefined) words.push((quoted ?? raw ?? word)!)
+    // A string with an escape that Go lacks, as in "^10\.", is taken as it is.
+    if (quoted !== undefined) words.push(unquoteGo(`"${quoted}"`) ?? quoted)
+    else if (bar === undefined) words.push((raw ?? word)!)
     else {
       stages.push(stageOf(words))
       words = []
@@ -131,7 +142,8 @@ function filtered({ name, args }: Stage, list: readonly Interface[]): readonly I
   const [one = '', other = ''] = args
   switch (name) {
     case 'include':
-      return list.filter(selector(one, other))
+      // The order of several networks is one of preference.
+      return [...new Set(alternativesOf(one, other).flatMap((value) => list.filter(selector(one, value))))]
     case 'exclude': {
       const chosen = selector(one, other)
       return list.filter((each) => !chosen(each))
@@ -155,6 +167,10 @@ function filtered({ name, args }: Stage, list: readonly Interface[]): readonly I
   }
 }
 
+function alternativesOf(what: string, value: string): string[] {
+  return ['network', 'rfc', 'rfcs'].includes(what.toLowerCase()) ? value.split('|') : [value]
+}
+
 function selector(what: string, value: string): (one: Interface) => boolean {
   const field = what.toLowerCase()
   switch (field) {
@@ -162,7 +178,7 @@ function selector(what: string, value: string): (one: Interface) => boolean {
       return nameMatcher(value)
     case 'address': {
       const pattern = expression(value)
-      return ({ address }) => pattern.test(address)
+      return (one) => pattern.test(one.address) || pattern.test(attribute(one, 'string'))
     }
     case 'network':
       return withinAny(value.split('|').map(networks))
@@ -180,7 +196,7 @@ function selector(what: string, value: string): (one: Interface) => boolean {
     case 'flag':
     case 'flags': {
       const tests = value.split('|').map((flag) => {
-        const test = FLAGS[flag]
+        const test = FLAGS[flag.toLowerCase()]
         if (test === undefined) throw new TemplateError(`unknown flag ${quoteGo(flag)}`)
         return test
       })
@@ -228,7 +244,7 @@ const FLAGS: Record<string, (one: Interface) => boolean> = {
 
 function sorted(list: readonly Interface[], keys: string): Interface[] {
   const orders = keys.split(',').map((key) => {
-    const name = key.trim().replace(/^[+-]/, '')
+    const name = key.trim().replace(/^[+-]/, '').toLowerCase()
     const sign = key.trim().startsWith('-') ? -1 : 1
     const order = ORDERS[name]
     if (order === undefined) {
@@ -283,7 +299,16 @@ function nameMatcher(text: string): (one: Interface) => boolean {
   return ({ name }) => pattern.test(name) || pattern.test(name.split(':')[0]!)
 }
 
-function expression(text: string): RegExp {
+/** Means the same to Go and JavaScript, so the start of an agent does not have to load the engine for Go's syntax. */
+const PLAIN_PATTERN = /^[\w.^$|:-]*$/
+
+/** Go's syntax, or else JavaScript's. */
+function expression(text: string): Pick<RegExp, 'test'> {
+  try {
+    if (!PLAIN_PATTERN.test(text)) return compileGoRegexp(text)
+  } catch (error) {
+    if (!(error instanceof GoRegexpError)) throw error
+  }
   try {
     return new RegExp(text)
   } catch {
@@ -298,8 +323,9 @@ function parseCount(what: string, text: string): number {
 
 function networks(text: string): BlockList {
   const list = new BlockList()
-  const [network = '', bits = ''] = text.split('/')
+  const [network = '', prefix] = text.split('/')
   const family = isIP(network)
+  const bits = prefix ?? (family === 4 ? '32' : '128')
   if (family === 0 || !/^\d+$/.test(bits) || Number(bits) > (family === 4 ? 32 : 128)) {
     throw new TemplateError(`${quoteGo(text)} is not a valid network`)
   }
@@ -355,10 +381,11 @@ function listOf(...subnets: string[]): Networks {
 }
 
 const RFC1918 = ['10.0.0.0/8', '172.16.0.0/12', '192.168.0.0/16'] as const
+const DOCUMENTATION = ['192.0.2.0/24', '198.51.100.0/24', '203.0.113.0/24'] as const
 const RFC6598 = ['100.64.0.0/10'] as const
 
 /** Documentation and reserved networks, which are not routable. */
-const RESERVED = ['192.0.0.0/24', '192.0.2.0/24', '198.51.100.0/24', '203.0.113.0/24', '240.0.0.0/4'] as const
+const RESERVED = ['192.0.0.0/24', ...DOCUMENTATION, '240.0.0.0/4'] as const
 const UNREACHABLE = listOf(...RESERVED, '0.0.0.0/8', '2001:db8::/32', '2001:10::/28')
 
 /** Special-purpose networks (RFC 6890), as listed by go-sockaddr. */
@@ -396,11 +423,41 @@ export const NOT_PUBLIC = listOf(
   '2001:db8::/32',
 )
 
+/** As go-sockaddr lists them, except for IPv4-mapped addresses, which no interface has. */
 const RFCS: Record<string, Networks> = {
+  '919': listOf('255.255.255.255/32'),
+  '1112': listOf('224.0.0.0/4'),
+  '1122': listOf('0.0.0.0/8', '127.0.0.0/8'),
   '1918': listOf(...RFC1918),
+  '2544': listOf('198.18.0.0/15'),
+  '2928': listOf('2001::/16'),
+  '3056': listOf('2002::/16'),
+  '3068': listOf('192.88.99.0/24', '2002:c058:6301::/120'),
+  '3171': listOf('224.0.0.0/4'),
+  '3330': listOf(
+    ...RFC1918,
+    '0.0.0.0/8',
+    '127.0.0.0/8',
+    '169.254.0.0/16',
+    '192.0.2.0/24',
+    '192.88.99.0/24',
+    '198.18.0.0/15',
+    '224.0.0.0/3',
+  ),
+  '3849': listOf('2001:db8::/32'),
   '3927': listOf('169.254.0.0/16'),
   '4193': listOf('fc00::/7'),
-  '4291': listOf('fe80::/10'),
+  '4291': listOf('::/96', 'fe80::/10', 'fec0::/10', 'ff00::/8'),
+  '4380': listOf('2001::/32'),
+  '4773': listOf('2001::/23'),
+  '4843': listOf('2001:10::/28'),
+  '5180': listOf('2001:200::/48'),
+  '5735': listOf(...DOCUMENTATION, '198.18.0.0/15'),
+  '5737': listOf(...DOCUMENTATION),
+  '6052': listOf('64:ff9b::/96'),
+  '6333': listOf('192.0.0.0/29'),
   '6598': listOf(...RFC6598),
+  '6666': listOf('100::/64'),
   '6890': SPECIAL,
+  '7335': listOf('192.0.0.0/29'),
 }
