@@ -135,6 +135,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/raft/rpc.test.ts',
   'test/interop/raft/snapshot.test.ts',
   'test/interop/raft/state.test.ts',
+  'test/interop/raft/templates.test.ts',
   'test/interop/tls/tls.test.ts',
   'test/system/cluster/downgrade-oldest.test.ts',
 
