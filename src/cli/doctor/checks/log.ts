@@ -110,7 +110,7 @@ export const FAILURES: readonly [message: RegExp, check: string, what: string, r
     /^a stored query template cannot be executed/,
     'query-templates',
     'cannot execute a stored query template',
-    'Correct the template with PUT /v1/query/ID, or delete it.',
+    'Correct the template with PUT /v1/query/ID.',
     'guides/prepared-queries.md#one-query-for-many-services',
   ],
   [
