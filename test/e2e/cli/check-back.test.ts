@@ -137,8 +137,8 @@ test('it names each stored feature, without terminal controls', async () => {
     assert.equal(code, 0, err)
   }
   const { Findings }: { Findings: Finding[] } = JSON.parse((await check(server, ROOT, '-format=json')).out)
-  // Consul 1.16 has peerings, one version stands for all config entries, and the networks need a restart.
-  const unused = /^(cluster-peering|entries-(?!1\.20).*|virtual-ip-ranges)$/
+  // Consul 1.16 has peerings and conditions, one version stands for all config entries, and the networks need a restart.
+  const unused = /^(cluster-peering|template-conditions|entries-(?!1\.20).*|virtual-ip-ranges)$/
   const stored = (Object.keys(FATES) as Feature[]).filter((each) => 'stored' in FATES[each] && !unused.test(each))
   assert.deepEqual(Findings.map(({ subject }) => subject).sort(), stored.map((each) => FEATURES[each].title).sort())
   assert.match((await check(server)).out, /named service ports: a\\u001b\[2J\\nb on far: /)

@@ -214,7 +214,7 @@ suite('request bodies', { timeout: 180_000 }, () => {
       'POST',
       'query',
       template('index', `\${"a"${'[1]'.repeat(21_000)}}`),
-      /invalid index operation/,
+      /expected "}" but found "\["/,
     ],
     [
       'a long sum in a bind name',
