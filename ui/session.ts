@@ -7,11 +7,13 @@ export type Theme = 'auto' | 'light' | 'dark'
 
 interface Preferences {
   token: string
+  /** The datacenter and the secret, with a space between, if this browser's own login has created the token. */
+  issued: string
   theme: Theme
   language: string
 }
 
-const INITIAL: Preferences = { token: '', theme: 'auto', language: '' }
+const INITIAL: Preferences = { token: '', issued: '', theme: 'auto', language: '' }
 
 export function getPreference<K extends keyof Preferences>(name: K): Preferences[K] {
   try {

@@ -10,7 +10,7 @@ import { logOut, useIdentity, useIdentityWatch } from '../login/identity.ts'
 import { closeLogin, openLogin, useLoginOpen } from '../login/prompt.ts'
 import { useTexts } from '../login/texts.ts'
 import { usePermission } from '../permissions.ts'
-import { discardPage, linkTo, mayLeave } from '../router.ts'
+import { linkTo, mayLeave } from '../router.ts'
 import { usePreference } from '../session.ts'
 import { settings } from '../settings.ts'
 import { Facts, Icon, Popover, RelativeTime, RouteContext, TagList, toast } from './kit/index.ts'
@@ -80,7 +80,6 @@ function Menu({ datacenter, token, close }: MenuProps) {
   const leave = () => {
     if (!mayLeave()) return
     logOut(datacenter).catch((error) => toast(texts.notDeleted(reasonOf(error)), { tone: 'critical' }))
-    discardPage()
   }
   const grants = [
     ...[...(token?.Policies ?? []), ...(token?.Roles ?? [])].map(({ Name }) => Name),

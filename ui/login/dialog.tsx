@@ -3,9 +3,9 @@ import { LogIn } from 'lucide-preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { agentOf, isForbidden, isUnknownToken, reasonOf } from '../agent.ts'
 import { Actions, Button, Dialog, Notice, TextField } from '../components/kit/index.ts'
-import { setPreference } from '../session.ts'
+import { mayLeave } from '../router.ts'
 import { settings } from '../settings.ts'
-import { adopt, type Identity, logIn } from './identity.ts'
+import { adopt, forgetToken, type Identity, logIn } from './identity.ts'
 import { logInWithOidc, REDIRECT_URI } from './oidc.ts'
 import { useTexts } from './texts.ts'
 
@@ -35,7 +35,8 @@ export function LoginDialog({ datacenter, ended, onClose }: LoginDialogProps) {
     setBusy(false)
   }
   const forget = () => {
-    setPreference('token', '')
+    if (!mayLeave()) return
+    forgetToken()
     onClose()
   }
   return (
@@ -92,7 +93,7 @@ function OidcMethods({ datacenter, onDone }: { datacenter: string; onDone(): voi
     setState({})
     try {
       const token = await logInWithOidc({ datacenter, method, signal, onUrl: (url) => setState({ url }) })
-      adopt(token.SecretID, token, datacenter)
+      adopt(token.SecretID, token, datacenter, true)
       onDone()
     } catch (error) {
       if (!signal.aborted) setState({ error })

@@ -1,11 +1,13 @@
 /** Who is logged in: checks a token with the servers before it is stored, and notices when it stops being valid. */
 import { useEffect, useLayoutEffect, useState } from 'preact/hooks'
 import type { AclToken } from '../../src/api/index.ts'
-import { agentOf, isUnknownToken } from '../agent.ts'
+import { agentOf, isUnknownToken, reasonOf } from '../agent.ts'
+import { toast } from '../components/kit/index.ts'
 import { useConnected, useLive } from '../live.ts'
 import { refreshPermissions } from '../permissions.ts'
 import { getPreference, setPreference, usePreference } from '../session.ts'
 import { settings } from '../settings.ts'
+import { useTexts } from './texts.ts'
 
 export type Identity =
   /** @param datacenter one that knows the token */
@@ -56,10 +58,27 @@ export async function logIn(secret: string, datacenter: string): Promise<Identit
   return identity
 }
 
-/** Stores a token that the servers have just returned. */
-export function adopt(secret: string, token: AclToken, datacenter: string): void {
+/**
+ * Stores a token that the servers have just returned. The previous one is deleted if this browser's own login created
+ * it, since nobody else has it. One that was entered may be in use elsewhere.
+ * @param isIssued this browser's own login has created the new token
+ */
+export function adopt(secret: string, token: AclToken, datacenter: string, isIssued = false): void {
+  const [issuer = '', issued = ''] = getPreference('issued').split(' ')
   publish(secret, { kind: 'valid', token, datacenter })
   setPreference('token', secret)
+  if (issued === secret) return
+  setPreference('issued', isIssued ? `${datacenter} ${secret}` : '')
+  if (issued === '') return
+  revoke(issued, issuer).catch((error) =>
+    toast(useTexts.current().previousNotDeleted(reasonOf(error)), { tone: 'critical' }),
+  )
+}
+
+export function forgetToken(): void {
+  known = undefined
+  setPreference('token', '')
+  setPreference('issued', '')
 }
 
 /**
@@ -69,12 +88,14 @@ export function adopt(secret: string, token: AclToken, datacenter: string): void
 export async function logOut(datacenter: string): Promise<void> {
   const secret = getPreference('token')
   const cached = known?.secret === secret ? known.identity : undefined
-  known = undefined
-  setPreference('token', '')
+  forgetToken()
   const identity = cached ?? (await identify(secret, datacenter))
-  if (identity.kind !== 'valid' || !identity.token.AuthMethod) return
+  if (identity.kind === 'valid' && identity.token.AuthMethod) await revoke(secret, identity.datacenter)
+}
+
+async function revoke(secret: string, datacenter: string): Promise<void> {
   try {
-    await agentOf(identity.datacenter).acl.logout({ token: secret })
+    await agentOf(datacenter).acl.logout({ token: secret })
   } catch (error) {
     if (!isUnknownToken(error)) throw error
   }

@@ -235,11 +235,45 @@ test('a rejected write keeps the draft', async () => {
   )
 })
 
+test('a draft is withheld from a token that is refused or finds nothing, and returns for one that reads', async () => {
+  const { store, editor, view } = await editing('a', 'mine')
+  const { row } = store
+  const withheld = { value: undefined, dirty: true, conflict: undefined, saved: false }
+  store.afterRead = () => Promise.reject(new ApiError(403, 'ACL not found'))
+  await editor.refresh()
+  assert.deepEqual(view(), withheld)
+  Object.assign(store, { row: null, afterRead() {} })
+  editor.tokenChanged()
+  await editor.refresh()
+  assert.deepEqual([view(), await editor.save(), store.writes], [withheld, false, []])
+  store.row = row
+  store.put('theirs')
+  await editor.refresh()
+  assert.deepEqual([view().value, view().conflict], ['mine', 'changed'])
+})
+
+test("the response to the previous token's write is withheld", async () => {
+  const { store, editor, view } = await editing('a', 'mine')
+  store.afterRead = () => Promise.reject(new ApiError(403, 'Permission denied'))
+  store.afterWrite = () => editor.tokenChanged()
+  await editor.save()
+  assert.equal(view().value, undefined)
+})
+
+test('a new token does not see the object with which a new one has collided', async () => {
+  const { editor, view } = await editing('secret', 'mine', { isNew: true })
+  await editor.save()
+  assert.equal(view().conflict, 'created')
+  editor.tokenChanged()
+  assert.deepEqual([view().value, view().conflict, editor.state.latest], ['mine', undefined, null])
+})
+
 test('a new token keeps a draft, and drops what the previous token has read', async () => {
   const { store, editor, view } = await editing('a', 'mine')
   editor.tokenChanged()
-  assert.equal(view().value, 'mine')
+  assert.equal(view().value, undefined)
   await editor.refresh()
+  assert.equal(view().value, 'mine')
   editor.discard()
   store.afterRead = () => {
     store.afterRead = () => Promise.reject(new ApiError(403, 'Permission denied'))

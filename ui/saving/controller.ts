@@ -79,6 +79,7 @@ export class Controller<S, D> {
   discard(): void {
     this.#forgetCollision()
     this.#apply({ kind: 'discard' })
+    if (this.state.base === undefined) void this.refresh()
   }
 
   /** Resolves a conflict with this draft, without saving it. @param seen the version that the conflict showed */
@@ -89,7 +90,7 @@ export class Controller<S, D> {
   tokenChanged(): void {
     this.#epoch += 1
     this.readError = undefined
-    if (!this.subject.isNew) this.#apply({ kind: 'forget' })
+    this.#forget()
     void this.refresh()
   }
 
@@ -174,6 +175,13 @@ export class Controller<S, D> {
     }
   }
 
+  /** The draft of a new object holds only what was typed, but its conflict shows what was read. */
+  #forget(): void {
+    this.#forgetCollision()
+    if (this.subject.isNew) this.#notify()
+    else this.#apply({ kind: 'forget' })
+  }
+
   /** A new object may have got another name, or its name may have become free. The next write finds out. */
   #forgetCollision(): void {
     if (this.subject.isNew) this.state = { ...this.state, base: null, latest: null }
@@ -195,8 +203,10 @@ export class Controller<S, D> {
       this.#apply({ kind: 'read', stored })
       return true
     } catch (error) {
-      if (epoch === this.#epoch) this.readError = error
-      this.#notify()
+      if (epoch !== this.#epoch) return false
+      this.readError = error
+      if (error instanceof ApiError && error.status === 403) this.#forget()
+      else this.#notify()
       return false
     }
   }

@@ -65,8 +65,23 @@ export function DraftForm<S, D>(props: DraftFormProps<S, D>) {
       {reasonOf(readError)}
     </Notice>
   )
-  if (isForbidden(readError) && !isDirty && !subject.isNew) return <Forbidden reason={reasonOf(readError)} />
-  if (value === undefined) return readFailure || <Loading />
+  if (value === undefined) {
+    const reason = isForbidden(readError) ? <Forbidden reason={reasonOf(readError)} /> : readFailure
+    if (!draft.isWithheld) return reason || <Loading />
+    const discard = (
+      <Button small disabled={isBusy} onClick={draft.discard}>
+        {texts.discard}
+      </Button>
+    )
+    return (
+      <>
+        <Notice title={texts.withheld} actions={discard}>
+          {texts.withheldHelp}
+        </Notice>
+        {reason}
+      </>
+    )
+  }
   if (base === null && !subject.isNew && !isDirty && !isBusy && missing !== 'form') {
     if (missing !== undefined) return <>{missing}</>
     return (

@@ -36,6 +36,8 @@ export interface State<S, D> {
   /** The last write succeeded, and nothing has been edited since. */
   isSaved: boolean
   failure: Failure | undefined
+  /** The token in use has not read the object. The versions and the draft are kept for one that can, but not shown. */
+  isWithheld?: boolean
 }
 
 export type Event<S, D> =
@@ -50,7 +52,7 @@ export type Event<S, D> =
   /** The user has seen the conflict, and continues with this draft on top of the version that it showed. */
   | { kind: 'rebase'; draft: D; seen: S | null | undefined }
   | { kind: 'discard' }
-  /** The token changed: forget what the previous one has read, unless edits are based on it. */
+  /** The token changed or was refused: forget what has been read, or withhold it if edits are based on it. */
   | { kind: 'forget' }
 
 export interface Conflict {
@@ -70,9 +72,10 @@ export function initialState<S, D>(base: null | undefined): State<S, D> {
 export function step<S, D>(shape: Shape<S, D>, state: State<S, D>, event: Event<S, D>): State<S, D> {
   switch (event.kind) {
     case 'read':
-      return afterRead(shape, state, event.stored)
+      return (state.isWithheld ? afterWithheldRead : afterRead)(shape, state, event.stored)
     case 'edit':
-      return state.base === undefined ? state : reconciled(shape, { ...state, draft: event.draft, isSaved: false })
+      if (state.base === undefined || state.isWithheld) return state
+      return reconciled(shape, { ...state, draft: event.draft, isSaved: false })
     case 'begin': {
       const sent = event.draft === undefined ? state.sent : { draft: event.draft, isWritten: false }
       return { ...state, draft: event.draft ?? state.draft, sent, isBusy: true, isSaved: false, failure: undefined }
@@ -91,10 +94,21 @@ export function step<S, D>(shape: Shape<S, D>, state: State<S, D>, event: Event<
     case 'rebase':
       return { ...state, base: event.seen, draft: event.draft, sent: undefined, failure: undefined }
     case 'discard':
-      return state.isBusy ? state : { ...initialState<S, D>(undefined), base: state.latest, latest: state.latest }
+      if (state.isBusy) return state
+      if (state.isWithheld) return initialState(undefined)
+      return { ...initialState<S, D>(undefined), base: state.latest, latest: state.latest }
     case 'forget':
-      return state.isBusy || isDirty(shape, state) ? { ...state, latest: state.base } : initialState(undefined)
+      if (!state.isBusy && !isDirty(shape, state)) return initialState(undefined)
+      return { ...state, latest: state.base, isWithheld: true }
   }
+}
+
+function afterWithheldRead<S, D>(shape: Shape<S, D>, state: State<S, D>, stored: S | null): State<S, D> {
+  if (!isDirty(shape, state))
+    return afterRead(shape, { ...initialState<S, D>(undefined), isBusy: state.isBusy }, stored)
+  // ACLs hide some objects by reporting them as missing.
+  if (stored === null && state.base !== null) return { ...state, latest: null }
+  return afterRead(shape, { ...state, isWithheld: false }, stored)
 }
 
 function afterRead<S, D>(shape: Shape<S, D>, state: State<S, D>, stored: S | null): State<S, D> {
@@ -135,7 +149,8 @@ function reconciled<S, D>(shape: Shape<S, D>, state: State<S, D>): State<S, D> {
 }
 
 /** What the editor shows. Undefined until the object has been read. */
-export function valueIn<S, D>(shape: Shape<S, D>, { base, draft }: State<S, D>): D | undefined {
+export function valueIn<S, D>(shape: Shape<S, D>, { base, draft, isWithheld }: State<S, D>): D | undefined {
+  if (isWithheld) return undefined
   return draft ?? (base === undefined ? undefined : shape.draftOf(base))
 }
 
@@ -147,7 +162,7 @@ export function isDirty<S, D>(shape: Shape<S, D>, { base, draft, sent }: State<S
 
 export function conflictIn<S, D>(shape: Shape<S, D>, state: State<S, D>): Conflict | undefined {
   const { base, latest, draft } = state
-  if (base === undefined || latest === undefined || draft === undefined) return undefined
+  if (state.isWithheld || base === undefined || latest === undefined || draft === undefined) return undefined
   if (state.sent !== undefined || isSameVersion(shape, base, latest)) return undefined
   const texts = { opened: storedText(shape, base), theirs: storedText(shape, latest), mine: shape.textOf(draft) }
   if (base === null) return { kind: 'created', ...texts }

@@ -11,6 +11,8 @@ export const useTexts = defineTexts({
     refused: 'Not saved: the servers reported a newer version. Try again.',
     notDeleted: 'Not deleted: it was changed in the meantime. Review the current version, then delete it again.',
     retry: 'Try again',
+    withheld: 'Unsaved changes are hidden',
+    withheldHelp: 'They are shown again once the token in use has read what they belong to.',
     conflict: 'Conflict',
     conflicts: {
       changed: 'This was changed while you were editing',
@@ -43,6 +45,8 @@ export const useTexts = defineTexts({
     refused: '未保存：服务器上有更新的版本，请重试。',
     notDeleted: '未删除：内容在此期间已被修改。请查看当前版本后再删除。',
     retry: '重试',
+    withheld: '未保存的更改已隐藏',
+    withheldHelp: '当前令牌读取到其所属的内容后，这些更改会重新显示。',
     conflict: '冲突',
     conflicts: {
       changed: '在您编辑期间，该内容已被修改',

@@ -23,6 +23,8 @@ export interface Draft<S, D> extends Pick<State<S, D>, 'base' | 'latest' | 'isBu
   /** The user's draft, or without edits that of the stored object. Undefined until it has been read. */
   value: D | undefined
   isDirty: boolean
+  /** There are edits, but the token in use has not read their object. Nothing of them or of it is given out. */
+  isWithheld: boolean
   conflict: Conflict | undefined
   readError: unknown
   subject: Subject<S, D>
@@ -59,13 +61,15 @@ export function useDraft<S, D>(options: DraftOptions<S, D>): Draft<S, D> {
     () => ({ value: valueIn(options, state), isDirty: isDirty(options, state), conflict: conflictIn(options, state) }),
     [state],
   )
-  const { base, latest, isBusy, isSaved } = state
+  const { isBusy, isSaved, isWithheld = false } = state
+  const [base, latest] = isWithheld ? [] : [state.base, state.latest]
   return {
     ...derived,
     base,
     latest,
     isBusy,
     isSaved,
+    isWithheld: isWithheld && derived.isDirty,
     failure: state.failure,
     readError: controller.readError,
     subject: options,

@@ -7,7 +7,7 @@ import { type Provider, startProvider } from '../../support/identity-providers.t
 import { checkAccessible } from './accessibility.ts'
 import { button, editable, field, shown } from './acl-steps.ts'
 import { browsing, skip } from './browser.ts'
-import { MANAGEMENT, type SecuredUi, startSecuredUi } from './secured.ts'
+import { MANAGEMENT, type SecuredUi, startSecuredUi, type TestToken } from './secured.ts'
 
 const NOT_LONG = process.env.PROCONSUL_LONG_TESTS === undefined && 'needs PROCONSUL_LONG_TESTS=1'
 const ADMIN = { Policies: [{ Name: 'global-management' }] }
@@ -142,6 +142,82 @@ suite('web UI: login', { skip, timeout: 600_000 }, () => {
     await logOut()
     await page.waitForFunction("![...document.querySelectorAll('input')].some(({ value }) => value === 'draft')")
     assert.deepEqual([await storedToken(page), questions], [null, 2])
+  })
+
+  async function switchTo({ SecretID, AccessorID }: TestToken): Promise<void> {
+    await button(page, /^Account/).click()
+    await button(page.getByRole('banner'), 'Use another token').click()
+    await enter(page, SecretID)
+    await button(page, `Account: ${AccessorID.slice(0, 8)}`).waitFor()
+  }
+
+  test('an unsaved edit shows nothing to a token that may not read it, and returns for one that may', async () => {
+    const [admin, team] = [
+      await put<AclToken>('token', ADMIN),
+      await ui.token('key_prefix "team/" { policy = "write" }'),
+    ]
+    const reader = await ui.token('acl = "read"')
+    const { ID } = await put<{ ID: string }>('policy', { Name: 'private', Rules: '# classified' })
+    await ui.must('PUT', '/v1/kv/private', 'classified')
+    for (const [path, label, secret] of [
+      ['kv/private/edit', 'Flags', 'classified'],
+      [`acls/policies/${ID}`, 'Description', 'classified'],
+      [`acls/tokens/${admin.AccessorID}`, 'Description', 'Secret ID'],
+    ] as const) {
+      await page?.context().close()
+      await open(path, admin.SecretID)
+      await editable(page)
+      await shown(page, secret)
+      await field(page, label).fill('42')
+      await switchTo(team)
+      await shown(page, 'Your token may not see this')
+      await shown(page, 'Unsaved changes are hidden')
+      assert.equal(await page.getByText(secret).or(button(page, 'Use this token')).count(), 0)
+      await switchTo(admin)
+      assert.equal(await field(page, label).inputValue(), '42')
+    }
+    await switchTo(reader)
+    assert.equal(await field(page, 'Description').inputValue(), '42')
+    assert.equal(await button(page, /^Reveal|^Use this token/).count(), 0)
+  })
+
+  test('logging out in another tab discards unsaved input', async () => {
+    await open('kv/create', MANAGEMENT)
+    await field(page, 'Flags').fill('42')
+    const other = await page.context().newPage()
+    await other.goto(ui.url('nodes'))
+    await button(other, /^Account/).click()
+    await button(other, 'Log out').click()
+    await ui.until('the input is gone', async () => (await field(page, 'Flags').inputValue()) === '0')
+  })
+
+  test('the next token cannot undo a deletion, which holds the deleted value', async () => {
+    await ui.must('PUT', '/v1/kv/deleted', 'classified')
+    await open('kv/deleted/edit', MANAGEMENT)
+    await button(page, 'Delete').click()
+    await button(page.getByRole('dialog'), 'Delete').click()
+    await button(page, 'Undo').waitFor()
+    await switchTo(await ui.token('key_prefix "" { policy = "write" }'))
+    assert.equal(await button(page, 'Undo').count(), 0)
+  })
+
+  test("switching tokens deletes that of the UI's own OIDC login, but not one that was entered", async () => {
+    provider.claims = { groups: ['ops'] }
+    const statusOf = async (secret: string) => (await ui.request('GET', '/v1/acl/token/self', undefined, secret)).status
+    const next = await ui.token('acl = "read"')
+    await open('acls/tokens')
+    await button(page.locator('main'), 'Log in').click()
+    await button(dialogOf(page), 'Log in with Company').click()
+    await button(page, 'Account: sso').waitFor()
+    const [own, secret] = [page, (await storedToken(page))!]
+    await open('acls/tokens', secret)
+    await switchTo(next)
+    await page.context().close()
+    assert.equal(await statusOf(secret), 200)
+    page = own
+    await page.reload()
+    await switchTo(next)
+    await ui.until('the deletion', async () => (await statusOf(secret)) === 403)
   })
 
   test('a stored token that is no longer known can be dropped, on a phone too', async () => {

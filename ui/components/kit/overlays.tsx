@@ -53,6 +53,12 @@ export function cancelConfirmation(): void {
   pending?.settle(false)
 }
 
+export function clearOverlays(): void {
+  cancelConfirmation()
+  toasts = []
+  notify()
+}
+
 /** Reports the outcome of an action. It outlives a navigation. */
 export function toast(text: string, options: ToastOptions = {}): void {
   const id = ++lastId
