@@ -3,6 +3,7 @@
  * anchors whose clicks are intercepted to avoid a page load.
  */
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks'
+import { decodeSegment, encodeSegment } from './segments.ts'
 import { settings, UI_ROOT } from './settings.ts'
 
 export interface Route {
@@ -14,21 +15,12 @@ export interface Route {
 
 export function routeOf(url: URL): Route {
   const below = url.pathname.slice(UI_ROOT.pathname.length)
-  const segments = below.split('/').map(decode)
+  const segments = below.split('/').map(decodeSegment)
   const query = new URLSearchParams(url.search)
   // Consul's URLs of what was imported start with the peer: `/ui/:east/dc1/services/web`.
   if (segments[0]?.startsWith(':')) query.set('peer', segments.shift()!.slice(1))
   const [datacenter = '', ...path] = segments
   return { datacenter: datacenter || settings.datacenter, path, query }
-}
-
-/** A URL typed by hand may contain invalid escapes. */
-function decode(part: string): string {
-  try {
-    return decodeURIComponent(part)
-  } catch {
-    return part
-  }
 }
 
 /** @param path segments after the datacenter */
@@ -37,7 +29,7 @@ export function linkTo(
   path: readonly string[],
   query: Record<string, string | undefined> = {},
 ): string {
-  const url = new URL([datacenter, ...path].map(encodeURIComponent).join('/'), UI_ROOT)
+  const url = new URL([datacenter, ...path].map(encodeSegment).join('/'), UI_ROOT)
   for (const [name, value] of Object.entries(query)) if (value) url.searchParams.set(name, value)
   return url.href
 }

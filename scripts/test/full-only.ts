@@ -182,6 +182,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/ui/availability.test.ts',
   'test/system/ui/config-entries.test.ts',
   'test/system/ui/foreign-pages.test.ts',
+  'test/system/ui/editor.test.ts',
   'test/system/ui/history.test.ts',
   'test/system/ui/intentions.test.ts',
   'test/system/ui/kv-consul.test.ts',

@@ -3,8 +3,9 @@ import { TriangleAlert } from 'lucide-preact'
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { LANGUAGES, type Language, syntaxError } from '../values.ts'
 import type { Code } from './editor/code.ts'
-import { ExactText, endingsName } from './editor/line-endings.ts'
+import { ENDINGS, type Ending, ExactText, endingsName, withEnding } from './editor/line-endings.ts'
 import { useTexts } from './editor/texts.ts'
+import { useCaret } from './kit/caret.ts'
 import { Icon, Loading } from './kit/index.ts'
 
 interface EditorProps {
@@ -32,16 +33,17 @@ export function Editor(props: EditorProps) {
   const onText = (next: string) =>
     props.onText(keepsBom || text.startsWith('\ufeff') ? next : next.replace(/^\ufeff/, ''))
   const error = useSyntaxError(language, text)
-  const endings = endingsName(text)
+  const endings = useEndings(text)
+  const choosesEndings = !readOnly && (keepsBom || endings.name !== 'LF')
   const facts = [
     !onLanguage && language !== 'text' && texts.languages[language],
     texts.lines(text.split(/\r\n|\r|\n/).length),
-    endings && texts.endings[endings],
+    !choosesEndings && endings.name !== 'LF' && texts.endings[endings.name],
     text.startsWith('\ufeff') && 'BOM',
   ]
   return (
-    <div class="editor">
-      <Field {...{ label, text, language, readOnly, onText, isInvalid: error !== undefined }} />
+    <div class="editor" onPaste={readOnly ? undefined : endings.onPaste}>
+      <Field {...{ label, text, language, readOnly, onText }} isInvalid={error !== undefined} ending={endings.first} />
       <div class="editor-status">
         <p class="editor-message" aria-live="polite">
           {error !== undefined && (
@@ -49,8 +51,22 @@ export function Editor(props: EditorProps) {
               <Icon of={TriangleAlert} /> {error}
             </span>
           )}
+          {endings.isPasteConverted && <span class="quiet"> {texts.pasteConverted}</span>}
         </p>
         <span class="quiet">{facts.filter(Boolean).join(' · ')}</span>
+        {choosesEndings && (
+          <select
+            aria-label={texts.lineEndings}
+            value={endings.name}
+            onChange={(event) => onText(endings.choose(event.currentTarget.value as EndingName))}
+          >
+            {[...new Set(['LF', 'CRLF', endings.name] as const)].map((each) => (
+              <option key={each} value={each} disabled={each === 'mixed'}>
+                {texts.endings[each]}
+              </option>
+            ))}
+          </select>
+        )}
         {onLanguage && (
           <select
             aria-label={texts.language}
@@ -69,10 +85,32 @@ export function Editor(props: EditorProps) {
   )
 }
 
-type FieldProps = Required<Omit<EditorProps, 'onLanguage' | 'keepsBom'>> & { isInvalid: boolean }
+type EndingName = keyof typeof ENDINGS
+
+/** A text of one line has the ending that it had last, or that was chosen. */
+function useEndings(text: string) {
+  const found = endingsName(text)
+  const last = useRef<EndingName>('LF')
+  if (found !== undefined && found !== 'mixed') last.current = found
+  const [paste, setPaste] = useState<{ endings?: ReturnType<typeof endingsName> }>({})
+  return {
+    name: found ?? last.current,
+    first: ENDINGS[last.current],
+    isPasteConverted: paste.endings !== undefined && found !== undefined && paste.endings !== found,
+    onPaste: (event: ClipboardEvent) => setPaste({ endings: endingsName(event.clipboardData?.getData('text') ?? '') }),
+    /** @returns the text with this ending */
+    choose(name: EndingName): string {
+      last.current = name
+      setPaste({})
+      return withEnding(text, ENDINGS[name])
+    },
+  }
+}
+
+type FieldProps = Required<Omit<EditorProps, 'onLanguage' | 'keepsBom'>> & { isInvalid: boolean; ending: Ending }
 
 function Field(props: FieldProps) {
-  const { label, text, language, readOnly, isInvalid } = props
+  const { label, text, language, readOnly, isInvalid, ending } = props
   const host = useRef<HTMLDivElement>(null)
   const code = useRef<Code | undefined>(undefined)
   const latest = useRef(props)
@@ -99,8 +137,8 @@ function Field(props: FieldProps) {
   // A layout effect runs before the next keystroke, so a stale prop cannot overwrite newer input.
   useLayoutEffect(() => code.current?.show(text), [text])
   useLayoutEffect(
-    () => code.current?.set({ label, language, readOnly, isInvalid }),
-    [label, language, readOnly, isInvalid],
+    () => code.current?.set({ label, language, readOnly, isInvalid, ending }),
+    [label, language, readOnly, isInvalid, ending],
   )
   if (state === 'unloadable') return <PlainField {...props} />
   return (
@@ -111,11 +149,13 @@ function Field(props: FieldProps) {
   )
 }
 
-function PlainField({ label, text, readOnly, isInvalid, onText }: FieldProps) {
+function PlainField({ label, text, readOnly, isInvalid, ending, onText }: FieldProps) {
   const [exact] = useState(() => new ExactText(text))
   if (exact.text !== text) exact.reset(text)
+  const clipboard = useRef<string | undefined>(undefined)
   return (
     <textarea
+      ref={useCaret(exact.plain)}
       class="mono"
       aria-label={label}
       aria-invalid={isInvalid}
@@ -125,7 +165,13 @@ function PlainField({ label, text, readOnly, isInvalid, onText }: FieldProps) {
       rows={Math.min(LINES_MAX, Math.max(LINES_MIN, exact.plain.split('\n').length + 1))}
       readOnly={readOnly}
       value={exact.plain}
-      onInput={(event) => onText(exact.change(event.currentTarget.value))}
+      onPaste={(event) => {
+        clipboard.current = event.clipboardData?.getData('text')
+      }}
+      onInput={(event) => {
+        onText(exact.change(event.currentTarget.value, { first: ending, clipboard: clipboard.current }))
+        clipboard.current = undefined
+      }}
     />
   )
 }

@@ -28,11 +28,11 @@ interface Hunk {
 }
 
 /** Each line keeps its ending. */
-const linesOf = (text: string): string[] => text.match(/[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+/g) ?? []
+export const linesOf = (text: string): string[] => text.match(/[^\r\n]*(?:\r\n|\r|\n)|[^\r\n]+/g) ?? []
 const withoutEnding = (line: string): string => line.replace(/\r?\n$|\r$/, '')
 const endingOf = (line: string): string => line.slice(withoutEnding(line).length)
 
-function hunksOf(before: string[], after: string[]): Hunk[] {
+export function hunksOf(before: string[], after: string[]): Hunk[] {
   const changes = diffArrays(before, after, { maxEditLength: EDITS_MAX })
   if (changes === undefined) return [{ from: 0, to: before.length, lines: after }]
   const hunks: Hunk[] = []

@@ -3,7 +3,7 @@
  * sheets, because the page's content security policy blocks inline styles. It uses the page's light or dark colours.
  * Tab moves the focus, as in other fields.
  */
-import { defaultKeymap, history, historyKeymap } from '@codemirror/commands'
+import { defaultKeymap, historyKeymap } from '@codemirror/commands'
 import { json } from '@codemirror/lang-json'
 import { yaml } from '@codemirror/lang-yaml'
 import { HighlightStyle, StreamLanguage, syntaxHighlighting } from '@codemirror/language'
@@ -14,18 +14,21 @@ import { Compartment, EditorState, type Extension, Transaction } from '@codemirr
 import { EditorView, highlightSpecialChars, keymap, lineNumbers } from '@codemirror/view'
 import { tags } from '@lezer/highlight'
 import type { Language } from '../../values.ts'
+import { firstEnding, pasted, replacement, stateOf, textIn } from './document.ts'
 import { hcl } from './hcl-mode.ts'
-import { ExactText, type LineEdit } from './line-endings.ts'
+import type { Ending } from './line-endings.ts'
 
 export interface CodeOptions {
   label: string
   language: Language
   readOnly: boolean
   isInvalid: boolean
+  /** For the first line break of a text. */
+  ending: Ending
 }
 
 export interface Code {
-  /** Sets the text. If it is unchanged, the cursor stays where it is. */
+  /** Sets the text. The cursor keeps its place, and if the text is another one, the undo history ends. */
   show(text: string): void
   set(options: CodeOptions): void
   destroy(): void
@@ -71,48 +74,49 @@ const theme = EditorView.theme({
 export function openCode(host: HTMLElement, text: string, options: CodeOptions, onText: (text: string) => void): Code {
   const root = host.shadowRoot ?? host.attachShadow({ mode: 'open' })
   const changing = new Compartment()
-  const exact = new ExactText(text)
+  let shown = text
+  let clipboard = ''
   const view = new EditorView({
     root,
     parent: root,
-    state: EditorState.create({
-      doc: exact.plain,
-      extensions: [
-        lineNumbers(),
-        history(),
-        highlightSpecialChars(),
-        keymap.of([...defaultKeymap, ...historyKeymap]),
-        syntaxHighlighting(colours),
-        theme,
-        EditorView.updateListener.of((update) => {
-          if (!update.docChanged || update.transactions.some((each) => each.annotation(Transaction.remote))) return
-          const lineAt = (offset: number) => update.startState.doc.lineAt(offset).number - 1
-          const edits: LineEdit[] = []
-          update.changes.iterChanges((from, to, _, __, inserted) => {
-            edits.push({ line: lineAt(from), removed: lineAt(to) - lineAt(from), added: inserted.lines - 1 })
-          })
-          onText(exact.change(update.state.doc.toString(), edits))
-        }),
-        changing.of(extensionsOf(options)),
-      ],
-    }),
+    state: stateOf(text, [
+      lineNumbers(),
+      highlightSpecialChars(),
+      keymap.of([...defaultKeymap, ...historyKeymap]),
+      syntaxHighlighting(colours),
+      theme,
+      EditorView.clipboardInputFilter.of((input) => {
+        clipboard = input
+        return input
+      }),
+      EditorState.transactionExtender.of((transaction) =>
+        transaction.isUserEvent('input.paste') || transaction.isUserEvent('input.drop')
+          ? { effects: pasted.of(clipboard) }
+          : null,
+      ),
+      EditorView.updateListener.of((update) => {
+        if (!update.docChanged || update.transactions.some((each) => each.annotation(Transaction.remote))) return
+        shown = textIn(update.state)
+        onText(shown)
+      }),
+      changing.of(extensionsOf(options)),
+    ]),
   })
   return {
     show(next) {
-      if (exact.text === next) return
-      exact.reset(next)
-      // Undo must not bring back a version that someone else has replaced.
-      const annotations = [Transaction.remote.of(true), Transaction.addToHistory.of(false)]
-      view.dispatch({ changes: { from: 0, to: view.state.doc.length, insert: exact.plain }, annotations })
+      if (shown === next) return
+      shown = next
+      view.dispatch(replacement(view.state, next))
     },
     set: (next) => view.dispatch({ effects: changing.reconfigure(extensionsOf(next)) }),
     destroy: () => view.destroy(),
   }
 }
 
-function extensionsOf({ label, language, readOnly, isInvalid }: CodeOptions): Extension {
+function extensionsOf({ label, language, readOnly, isInvalid, ending }: CodeOptions): Extension {
   return [
     LANGUAGES[language],
+    firstEnding.of(ending),
     EditorState.readOnly.of(readOnly),
     EditorView.contentAttributes.of({
       // Keeps a scrollable editor reachable by keyboard when it is read-only.

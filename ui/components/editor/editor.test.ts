@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { bytesOf, languageOf, syntaxError, toDisplayValue } from '../../values.ts'
-import { ExactText, endingsName } from './line-endings.ts'
+import { ExactText, edited, endingsName, join, split } from './line-endings.ts'
 import { errorIn } from './syntax-errors.ts'
 
 const SEEDED = { seed: 1, numRuns: 1000 }
@@ -33,13 +33,14 @@ test('an edit changes no byte outside itself, and undoing it restores all', () =
 })
 
 test('new lines get the usual ending, in each of several edits', () => {
-  const exact = new ExactText('a\r\nb\nc\r\nd')
+  const { layout } = split('a\r\nb\nc\r\nd')
   const edits = [
     { line: 0, removed: 0, added: 1 },
     { line: 2, removed: 1, added: 0 },
   ]
-  assert.equal(exact.change('a\nx\nb\ncd', edits), 'a\r\nx\r\nb\ncd')
-  assert.deepEqual(['a\n', 'a\r\n', 'a\r', exact.text].map(endingsName), [undefined, 'CRLF', 'CR', 'mixed'])
+  const text = join('a\nx\nb\ncd', edited(layout, edits, {}))
+  assert.equal(text, 'a\r\nx\r\nb\ncd')
+  assert.deepEqual(['a', 'a\n', 'a\r\n', 'a\r', text].map(endingsName), [undefined, 'LF', 'CRLF', 'CR', 'mixed'])
 })
 
 test('the language follows from the extension, or from an unambiguous start', () => {

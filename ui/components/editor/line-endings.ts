@@ -2,6 +2,10 @@
  * Keeps a text's line endings and byte order mark while an editor, which knows only line feeds, changes it. Every byte
  * outside an edit stays as it was.
  */
+import { changeBetween } from '../kit/caret.ts'
+
+export const ENDINGS = { LF: '\n', CRLF: '\r\n', CR: '\r' } as const
+export type Ending = (typeof ENDINGS)[keyof typeof ENDINGS]
 
 const BOM = '\ufeff'
 const BREAKS = /\r\n|\r|\n/g
@@ -27,7 +31,7 @@ export function split(text: string): { plain: string; layout: Layout } {
   const hasBom = text.startsWith(BOM)
   const endings: string[] = text.match(BREAKS) ?? []
   const countOf = (ending: string) => endings.filter((each) => each === ending).length
-  const usual = ['\n', '\r\n', '\r'].reduce((most, each) => (countOf(each) > countOf(most) ? each : most))
+  const usual = Object.values(ENDINGS).reduce((most, each) => (countOf(each) > countOf(most) ? each : most))
   return { plain: text.slice(hasBom ? 1 : 0).replace(BREAKS, '\n'), layout: { hasBom, endings, usual } }
 }
 
@@ -36,36 +40,51 @@ export function join(plain: string, { hasBom, endings }: Layout): string {
   return (hasBom ? BOM : '') + plain.replace(/\n/g, () => endings[line++]!)
 }
 
-/** @param edits in ascending order, with the line numbers from before all of them */
-export function edited(layout: Layout, edits: readonly LineEdit[]): Layout {
+interface EditContext {
+  /** The ending for the first line break of a text. */
+  first?: Ending
+  /** The pasted text, if the edit is a paste. */
+  clipboard?: string | undefined
+}
+
+/**
+ * A paste keeps its endings if the text has no others. Otherwise it gets the usual one, so as not to mix them.
+ * @param edits in ascending order, with the line numbers from before all of them
+ * @returns the same object if no line break has changed
+ */
+export function edited(layout: Layout, edits: readonly LineEdit[], { first = '\n', clipboard }: EditContext): Layout {
   let { endings } = layout
+  const usual = endings.length === 0 ? first : layout.usual
   for (const { line, removed, added } of edits.toReversed()) {
     if (removed === 0 && added === 0) continue
-    endings = endings.slice(0, line).concat(new Array(added).fill(layout.usual), endings.slice(line + removed))
+    endings = endings.slice(0, line).concat(new Array(added).fill(usual), endings.slice(line + removed))
   }
-  return { ...layout, endings }
+  if (endings === layout.endings) return layout
+  const own = clipboard === undefined ? undefined : split(clipboard).layout
+  return own?.endings.length === endings.length ? { ...own, hasBom: layout.hasBom } : { ...layout, endings, usual }
 }
+
+export const withEnding = (text: string, ending: Ending): string => text.replace(BREAKS, ending)
 
 /** The one edit between two texts, for an editor that reports only its new text. */
 export function editBetween(before: string, after: string): LineEdit {
-  const shorter = Math.min(before.length, after.length)
-  let head = 0
-  while (head < shorter && before[head] === after[head]) head++
-  let tail = 0
-  while (tail < shorter - head && before.at(-1 - tail) === after.at(-1 - tail)) tail++
+  const { from, to, end } = changeBetween(before, after)
   const breaks = (text: string) => text.split('\n').length - 1
-  const middle = (text: string) => breaks(text.slice(head, text.length - tail))
-  return { line: breaks(before.slice(0, head)), removed: middle(before), added: middle(after) }
+  return {
+    line: breaks(before.slice(0, from)),
+    removed: breaks(before.slice(from, to)),
+    added: breaks(after.slice(from, end)),
+  }
 }
 
-/** Names the line endings, unless all are line feeds. */
-export function endingsName(text: string): 'CRLF' | 'CR' | 'mixed' | undefined {
-  if (!text.includes('\r')) return undefined
+/** Names the line endings. Undefined for a text of one line. */
+export function endingsName(text: string): keyof typeof ENDINGS | 'mixed' | undefined {
+  if (!text.includes('\r')) return text.includes('\n') ? 'LF' : undefined
   const kinds = new Set(text.match(BREAKS))
   return kinds.size > 1 ? 'mixed' : kinds.has('\r') ? 'CR' : 'CRLF'
 }
 
-/** Tracks one editor's text. */
+/** Tracks the text of a plain text area. */
 export class ExactText {
   text = ''
   plain = ''
@@ -84,9 +103,10 @@ export class ExactText {
   }
 
   /** @returns the new text */
-  change(plain: string, edits: readonly LineEdit[] = [editBetween(this.plain, plain)]): string {
+  change(plain: string, context: EditContext = {}): string {
     // Undoing all edits restores the endings too.
-    this.#layout = plain === this.#start.plain ? this.#start.layout : edited(this.#layout, edits)
+    const isUndone = plain === this.#start.plain && context.clipboard === undefined
+    this.#layout = isUndone ? this.#start.layout : edited(this.#layout, [editBetween(this.plain, plain)], context)
     this.plain = plain
     this.text = join(plain, this.#layout)
     return this.text

@@ -8,12 +8,16 @@ export const useTexts = defineTexts({
     language: 'Language',
     languages: { text: 'Plain text', ...FORMATS },
     lines: (count: number) => `${count.toLocaleString('en')} ${count === 1 ? 'line' : 'lines'}`,
-    endings: { CRLF: 'CRLF', CR: 'CR', mixed: 'Mixed line endings' },
+    lineEndings: 'Line endings',
+    endings: { LF: 'LF', CRLF: 'CRLF', CR: 'CR', mixed: 'Mixed line endings' },
+    pasteConverted: 'The pasted lines were given the line endings of this text.',
   },
   'zh-CN': {
     language: '语言',
     languages: { text: '纯文本', ...FORMATS },
     lines: (count) => `${count.toLocaleString('en')} 行`,
-    endings: { CRLF: 'CRLF', CR: 'CR', mixed: '混合换行符' },
+    lineEndings: '换行符',
+    endings: { LF: 'LF', CRLF: 'CRLF', CR: 'CR', mixed: '混合换行符' },
+    pasteConverted: '粘贴的行已改用此文本的换行符。',
   },
 })

@@ -1,6 +1,7 @@
 /** Labelled form controls. Plain `input`, `select` and `textarea` elements have the same style. */
 import type { ComponentChildren, ComponentProps } from 'preact'
 import { useId, useRef } from 'preact/hooks'
+import { useCaret } from './caret.ts'
 import { classes, Icon, type IconType } from './icon.tsx'
 import { useTrimmed } from './trimmed.ts'
 
@@ -54,9 +55,11 @@ export function TextField({ label, help, error, onChange, type = 'text', mono, r
   // the focus.
   const hadBreaks = useRef(false)
   hadBreaks.current ||= type === 'text' && /[\r\n]/.test(rest.value)
+  const value = trims ? trimmed.text : rest.value
   const shared = {
     ...rest,
-    value: trims ? trimmed.text : rest.value,
+    value,
+    ref: useCaret(value),
     class: classes(mono && 'mono'),
     autocomplete: 'off',
     autocapitalize: 'off' as const,

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
+import { decodeSegment, encodeSegment } from '../../segments.ts'
 import { draftOf, fromText, type KeyDraft, parseDurationMs, parseFlags, textOf } from './draft.ts'
 import { exported, readExported } from './exports.ts'
 import { foldersAbove, pathOf, targetOf } from './paths.ts'
@@ -11,14 +12,13 @@ const SEEDED = { seed: 1, numRuns: 1000 }
 const flags = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })
 
 test('every key, folder and create form has a URL that leads back to it', () => {
-  const parts = fc.array(fc.constantFrom('a', 'edit', 'create', '', '.', '..', '%2F', '?# '), { minLength: 1 })
+  const parts = fc.array(fc.constantFrom('a', 'edit', 'create', '', '.', '..', '%2F', '?# ', '$.'), { minLength: 1 })
   fc.assert(
     fc.property(parts, fc.constantFrom('key', 'folder', 'create'), (segments, page) => {
       const name = segments.join('/') + (page === 'key' ? '' : '/')
-      // No URL can name these.
-      fc.pre(!['', '.', '..'].includes(name))
-      const { pathname } = new URL(pathOf({ page, name }).map(encodeURIComponent).join('/'), 'http://ui')
-      const target = targetOf(pathname.slice(1).split('/').map(decodeURIComponent), false)
+      fc.pre(name !== '')
+      const { pathname } = new URL(pathOf({ page, name }).map(encodeSegment).join('/'), 'http://ui')
+      const target = targetOf(pathname.slice(1).split('/').map(decodeSegment), false)
       assert.deepEqual([target.page, target.name], [page, name])
     }),
     SEEDED,
