@@ -1,14 +1,22 @@
 /** The frame around every page: sidebar or top bar, connection status, search, dialogs and toasts. */
 import { Menu, Search } from 'lucide-preact'
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
-import { Badge, Button, cancelConfirmation, Notice, Overlays, RouteContext } from './components/kit/index.ts'
-import { useConnected } from './live.ts'
+import {
+  Badge,
+  Button,
+  cancelConfirmation,
+  Notice,
+  Overlays,
+  RouteContext,
+  StaleContext,
+} from './components/kit/index.ts'
 import { linkTo, navigate, type Route, usePageKey, useRoute } from './router.ts'
 import { useSearch } from './search/use-search.tsx'
 import { settings } from './settings.ts'
 import { CurrentPage } from './shell/current-page.tsx'
 import { HOME_PATH } from './shell/links.ts'
 import { Brand, Sidebar } from './shell/sidebar.tsx'
+import { StalenessNotice, useStaleness } from './shell/staleness.tsx'
 import { useTexts } from './shell/texts.ts'
 
 const focusOn = (id: string) => document.getElementById(id)?.focus({ preventScroll: true })
@@ -17,7 +25,7 @@ export function App() {
   const texts = useTexts()
   const route = useLandingRoute(useRoute())
   const pageKey = usePageKey()
-  const connected = useConnected()
+  const staleness = useStaleness(route)
   const search = useSearch(route)
   const [drawerOpen, setDrawerOpen] = useDrawer()
   useNavigationEffect(route, () => {
@@ -43,13 +51,11 @@ export function App() {
           <Button kind="ghost" icon={Search} label={texts.search} onClick={search.open} />
         </header>
         <SnapshotNotice />
-        {!connected && (
-          <div class="offline">
-            <Notice tone="warning">{texts.offline}</Notice>
-          </div>
-        )}
+        {staleness && <StalenessNotice {...staleness} />}
         <main id="content" tabIndex={-1}>
-          <CurrentPage key={pageKey} route={route} />
+          <StaleContext.Provider value={staleness !== undefined}>
+            <CurrentPage key={pageKey} route={route} />
+          </StaleContext.Provider>
         </main>
       </div>
       {search.dialog}

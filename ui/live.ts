@@ -20,6 +20,8 @@ export interface Live<T> {
   forbidden?: boolean
   /** ACLs removed some results. The agent does not reveal this to the anonymous token. */
   filtered?: boolean
+  /** When the value was last known to be current. Unset from its arrival until it is first not followed. */
+  currentAt?: number
   /** Fetches the value again. Set only for results that are too large to stream. */
   refresh?: () => void
 }
@@ -37,6 +39,7 @@ interface Read {
 
 const reads = new Map<string, Read>()
 const connectionWatchers = new Set<() => void>()
+const failureWatchers = new Set<() => void>()
 const subscribe = openChannel(receive)
 let token = getPreference('token')
 let connected = true
@@ -52,13 +55,26 @@ export function useLive<T>(url: string | undefined): Live<T> {
 
 /** Whether the stream to the agent is connected. */
 export function useConnected(): boolean {
+  useNotified(connectionWatchers)
+  return connected
+}
+
+/** The oldest of the reads on screen that keep a value although they fail. */
+export function useOldestFailed(): Live<unknown> | undefined {
+  useNotified(failureWatchers)
+  const failing = [...reads.values()].map(({ state }) => state).filter(isOutdated)
+  return failing.sort((a, b) => a.currentAt! - b.currentAt!)[0]
+}
+
+const isOutdated = ({ failure, currentAt }: Live<unknown>) => failure !== undefined && currentAt !== undefined
+
+function useNotified(watchers: Set<() => void>): void {
   const [, rerender] = useState({})
   useLayoutEffect(() => {
     const notify = () => rerender({})
-    connectionWatchers.add(notify)
-    return () => void connectionWatchers.delete(notify)
+    watchers.add(notify)
+    return () => void watchers.delete(notify)
   }, [])
-  return connected
 }
 
 function watch(url: string, notify: () => void): () => void {
@@ -83,6 +99,7 @@ function schedule(): void {
       if (read.watchers.size > 0) continue
       read.download?.abort()
       reads.delete(url)
+      update(read, NOTHING)
     }
     resubscribe()
   })
@@ -90,6 +107,7 @@ function schedule(): void {
 
 /** A hidden or closing tab reads nothing, and catches up when it is shown. */
 function resubscribe(): void {
+  if (document.hidden) dateReads()
   subscribe({ token, urls: document.hidden ? [] : [...reads.keys()] })
 }
 document.addEventListener('visibilitychange', resubscribe)
@@ -109,6 +127,7 @@ function receive(message: HubMessage): void {
   if (message.kind === 'connection') {
     if (connected === message.connected) return
     connected = message.connected
+    if (!connected) dateReads()
     for (const notify of connectionWatchers) notify()
     return
   }
@@ -138,14 +157,28 @@ async function download(url: string, read: Read): Promise<void> {
   } catch (error) {
     state = failed(read, (error as Error).message)
   }
-  if (!signal.aborted) update(read, { ...state, refresh: () => void download(url, read) })
+  if (!signal.aborted) update(read, { ...dated(state), refresh: () => void download(url, read) })
 }
 
 function failed({ state }: Read, failure: string): Live<unknown> {
-  return FORBIDDEN.test(failure) ? { ...NOTHING, failure, forbidden: true } : { ...state, failure, forbidden: false }
+  return FORBIDDEN.test(failure)
+    ? { ...NOTHING, failure, forbidden: true }
+    : { ...dated(state), failure, forbidden: false }
+}
+
+/** Records the time from which a result is not followed. */
+function dated(state: Live<unknown>): Live<unknown> {
+  const hasResult = state.value !== undefined || state.missing
+  return hasResult ? { currentAt: Date.now(), ...state } : state
+}
+
+function dateReads(): void {
+  for (const read of reads.values()) read.state = dated(read.state)
 }
 
 function update(read: Read, state: Live<unknown>): void {
+  const wasOutdated = isOutdated(read.state)
   read.state = state
+  if (wasOutdated || isOutdated(state)) for (const notify of failureWatchers) notify()
   for (const notify of read.watchers) notify()
 }

@@ -5,6 +5,7 @@ import type { Live } from '../live.ts'
 import { Button } from './kit/button.tsx'
 import { Empty, Forbidden, Loading, Notice } from './kit/notice.tsx'
 import { useCommonTexts } from './kit/texts.ts'
+import { RelativeTime } from './kit/time.tsx'
 
 interface LiveValueProps<T> {
   live: Live<T>
@@ -32,7 +33,12 @@ export function LiveValue<T>({ live, missing, children }: LiveValueProps<T>) {
               </Button>
             }
           >
-            {texts.tooLarge}
+            {texts.tooLarge}{' '}
+            {live.currentAt !== undefined && (
+              <span aria-live="off">
+                {texts.lastUpdate} <RelativeTime time={live.currentAt} />
+              </span>
+            )}
           </Notice>
         )}
         {children(live.value)}

@@ -32,6 +32,12 @@ export const useTexts = defineTexts({
     themes: { auto: 'System', light: 'Light', dark: 'Dark' },
     language: 'Language',
     offline: 'The agent is not responding. The data shown may be out of date; this page reconnects automatically.',
+    unreachable: (name: string) => `The servers of ${name} cannot be reached. Any data shown may be out of date.`,
+    unknownDatacenter: (name: string) => `This agent's servers know no datacenter named ${name}.`,
+    noLeader:
+      'The datacenter has no leader. This is the last state that a server knows, and it does not change until there is one.',
+    notUpdated: 'A part of this page cannot be updated, and may be out of date.',
+    peerFailing: (name: string) => `The peering with ${name} is failing, so the health shown is out of date.`,
     snapshot: (name: string) => `Snapshot ${name}`,
     snapshotHelp: (index: number, time: string) =>
       `This is the read-only state at index ${index}${time && ` (${time})`}, not the running cluster.`,
@@ -75,6 +81,11 @@ export const useTexts = defineTexts({
     themes: { auto: '跟随系统', light: '浅色', dark: '深色' },
     language: '语言',
     offline: 'agent 没有响应。显示的数据可能已过时；页面会自动重连。',
+    unreachable: (name) => `无法连接 ${name} 的服务器。显示的数据可能已过时。`,
+    unknownDatacenter: (name) => `此 agent 的服务器不知道名为 ${name} 的数据中心。`,
+    noLeader: '数据中心没有领导者。这里显示的是某台服务器已知的最后状态，选出领导者之前不会更新。',
+    notUpdated: '此页面的部分内容无法更新，可能已过时。',
+    peerFailing: (name) => `与 ${name} 的对等连接已中断，显示的健康状态已过时。`,
     snapshot: (name: string) => `快照 ${name}`,
     snapshotHelp: (index: number, time: string) =>
       `这是索引 ${index}${time && `（${time}）`} 处的只读状态，不是运行中的集群。`,

@@ -39,7 +39,7 @@ export const SAMPLE_PAGES: readonly (readonly [path: string, shown: string])[] =
   ['acls/auth-methods/ci/binding-rules', 'on-call'],
   ['acls/auth-methods/ci/binding-rules/create', 'Selector'],
   ['acls/tokens/:token/permissions', 'deploy/web/'],
-  ['acls/tokens/:token/denials', 'Nothing was refused'],
+  ['acls/tokens/:token/denials', 'No denials on'],
   ['acls/explain', 'global-management'],
   ['nowhere', 'No page has this address'],
 ]

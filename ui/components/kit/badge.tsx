@@ -1,7 +1,8 @@
 /** Badges, tags and health indicators. A status has a shape and a label, and never relies on colour alone. */
-import { CircleCheck, CircleDashed, createLucideIcon, TriangleAlert } from 'lucide-preact'
+import { CircleCheck, CircleDashed, CircleHelp, createLucideIcon, TriangleAlert } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
 import { classes, Icon, type IconType } from './icon.tsx'
+import { useStale } from './stale.ts'
 import { useCommonTexts } from './texts.ts'
 
 export type Health = 'critical' | 'warning' | 'passing' | 'none'
@@ -28,8 +29,9 @@ interface BadgeProps {
 }
 
 export function Badge({ tone = 'neutral', icon, title, children }: BadgeProps) {
+  const isDoubtful = useStale() && tone === 'passing'
   return (
-    <span class={`badge tone-${tone}`} title={title}>
+    <span class={`badge tone-${isDoubtful ? 'neutral' : tone}`} title={title}>
       {icon && <Icon of={icon} />}
       <span class="truncate">{children}</span>
     </span>
@@ -48,14 +50,17 @@ interface StatusProps {
 }
 
 export function Status({ health, icon, compact, title, children }: StatusProps) {
-  const label = children ?? useCommonTexts.current().healths[health]
+  const texts = useCommonTexts.current()
+  const label = children ?? texts.healths[health]
+  const isDoubtful = useStale() && health === 'passing'
   return (
     <span
-      class={classes('status', `status-${health}`, compact === 'narrow' && 'status-narrow')}
-      title={title ?? (compact && typeof label === 'string' ? label : undefined)}
+      class={classes('status', `status-${isDoubtful ? 'none' : health}`, compact === 'narrow' && 'status-narrow')}
+      title={isDoubtful ? texts.lastKnown : (title ?? (compact && typeof label === 'string' ? label : undefined))}
     >
-      <Icon of={icon ?? HEALTH_ICONS[health]} />
+      <Icon of={isDoubtful ? CircleHelp : (icon ?? HEALTH_ICONS[health])} />
       <span class={compact === true ? 'unseen' : 'status-label'}>{label}</span>
+      {isDoubtful && <span class="unseen"> ({texts.lastKnown})</span>}
     </span>
   )
 }

@@ -9,6 +9,7 @@ import { HEALTH_ICONS } from './badge.tsx'
 import { Button } from './button.tsx'
 import { Icon, type IconType } from './icon.tsx'
 import { RouteContext, updateQuery } from './query.ts'
+import { useStale } from './stale.ts'
 import { useCommonTexts } from './texts.ts'
 
 const { passing, warning, critical } = HEALTH_ICONS
@@ -21,7 +22,8 @@ interface NoticeProps {
   children?: ComponentChildren
 }
 
-export function Notice({ tone = 'info', title, actions, children }: NoticeProps) {
+export function Notice({ tone: wanted = 'info', title, actions, children }: NoticeProps) {
+  const tone = useStale() && wanted === 'passing' ? 'info' : wanted
   return (
     <div class={`callout tone-${tone}`} role={tone === 'critical' ? 'alert' : 'status'}>
       <Icon of={NOTICE_ICONS[tone]} />

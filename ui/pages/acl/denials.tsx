@@ -60,6 +60,9 @@ export function Denials({ datacenter, accessor }: { datacenter: string; accessor
   )
   return (
     <Card title={texts.title} description={texts.help} actions={refresh}>
+      <Notice title={texts.partial}>
+        {texts.partialHelp} <code>consul acl denials -accessor-id {accessor}</code>
+      </Notice>
       {problems.map((problem) => (
         <Notice key={problem} tone="warning">
           {problem}
@@ -67,7 +70,8 @@ export function Denials({ datacenter, accessor }: { datacenter: string; accessor
       ))}
       {denials.length === 0 && reporting.length > 0 && (
         <p class="quiet">
-          {reporting.every(({ DefaultPolicy }) => DefaultPolicy === 'allow') ? texts.noneByDefault : texts.none}
+          {texts.none(reporting.map(({ Node }) => Node))}{' '}
+          {reporting.every(({ DefaultPolicy }) => DefaultPolicy === 'allow') && texts.byDefault}
         </p>
       )}
       {denials.map((denial) => (

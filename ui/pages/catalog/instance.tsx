@@ -26,7 +26,7 @@ import { addressOf, hostPort, type Searchable } from './filters.ts'
 import { InstanceBadges } from './instance-list.tsx'
 import type { Instance } from './instances.ts'
 import { instanceLink, nodeLink, serviceLink } from './links.ts'
-import { ConditionStatus, LIST_PARAMETERS, MetaCard, NoLeaderNotice, PeerBadge, Search, useSearch } from './parts.tsx'
+import { ConditionStatus, LIST_PARAMETERS, MetaCard, PeerBadge, Search, useSearch } from './parts.tsx'
 import { useFailures } from './reads.ts'
 import { useMissingRule } from './rules.ts'
 import type { ServiceProps } from './service.tsx'
@@ -68,7 +68,6 @@ export function InstancePage(props: ServiceProps & { node: string; id: string; t
           )
         }
       />
-      <NoLeaderNotice datacenter={datacenter} />
       <LiveValue live={live}>
         {() =>
           instance === undefined ? (

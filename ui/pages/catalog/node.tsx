@@ -13,7 +13,7 @@ import { InstanceList } from './instance-list.tsx'
 import { instancesOfNode } from './instances.ts'
 import { nodeLink } from './links.ts'
 import { NodeBadges, NodeServices, NodeStatus, useServers } from './node-parts.tsx'
-import { HiddenNotice, MetaCard, NoLeaderNotice } from './parts.tsx'
+import { HiddenNotice, MetaCard } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
 import { useReleases } from './releases.ts'
 import { RoundTripTimes } from './round-trip.tsx'
@@ -48,7 +48,6 @@ export default function Node({ route: { datacenter, path, query } }: { route: Ro
           )
         }
       />
-      <NoLeaderNotice datacenter={datacenter} />
       <LiveValue live={live}>
         {(node) => (
           <Details

@@ -29,25 +29,28 @@ import { NodeBadges, NodeServices, NodeStatus, useServers } from './node-parts.t
 import {
   HealthFilter,
   HiddenNotice,
-  NoLeaderNotice,
   Search,
   Since,
   toneOf,
+  UnknownStatus,
   useOrders,
   useSearch,
   ValueFilter,
 } from './parts.tsx'
-import { useFailures, useRead } from './reads.ts'
+import { useFailingPeers, useFailures, useRead } from './reads.ts'
 import { useReleases } from './releases.ts'
 import { READ_NODES } from './rules.ts'
 import { useTexts } from './texts.ts'
 
-type Row = BriefNode & NodeHealth & { release: string }
+type Row = BriefNode & NodeHealth & { release: string; isUnknown: boolean }
 
-const statusOf = ({ condition, worst }: Row) => [
-  ...(condition === 'maintenance' ? [] : statusValues(worst)),
-  ...(condition === 'unreachable' || condition === 'maintenance' ? [condition] : []),
-]
+const statusOf = ({ condition, worst, isUnknown }: Row) =>
+  isUnknown
+    ? ['unknown']
+    : [
+        ...(condition === 'maintenance' ? [] : statusValues(worst)),
+        ...(condition === 'unreachable' || condition === 'maintenance' ? [condition] : []),
+      ]
 const releaseOfRow = ({ release }: Row) => release
 /** Links to Consul's UI select by minor version, such as 1.16. */
 const versionValuesOf = (node: Row) => [node.release, versionOf(node).split('.').slice(0, 2).join('.')]
@@ -58,7 +61,6 @@ export default function Nodes({ route: { datacenter } }: { route: Route }) {
   return (
     <>
       <PageHeader title={texts.nodes} />
-      <NoLeaderNotice datacenter={datacenter} />
       <LiveValue live={live}>{(nodes) => <NodeList datacenter={datacenter} nodes={nodes} live={live} />}</LiveValue>
     </>
   )
@@ -69,13 +71,25 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: Brie
   const common = useCommonTexts()
   const failures = useFailures(datacenter)
   const servers = useServers(datacenter)
+  const failingPeers = useFailingPeers(
+    datacenter,
+    nodes.some(({ PeerName }) => PeerName),
+  )
   const [status, version] = [useQueryList('status'), useQueryList('version')]
   const matches = useSearch(NODE_SEARCH)
   const orders = useOrders('Node')
   const releaseOf = useReleases(datacenter)
   const all = useMemo(
-    () => nodes.map((node): Row => ({ ...node, ...healthOfBriefNode(node), release: releaseOf(node) })),
-    [nodes, releaseOf],
+    () =>
+      nodes.map(
+        (node): Row => ({
+          ...node,
+          ...healthOfBriefNode(node),
+          release: releaseOf(node),
+          isUnknown: failingPeers.has(node.PeerName),
+        }),
+      ),
+    [nodes, releaseOf, failingPeers],
   )
   const counts = useMemo(() => ({ status: tally(all, statusOf), version: tally(all, (row) => [row.release]) }), [all])
   const rows = useMemo(
@@ -100,7 +114,7 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: Brie
         <RowName
           href={nodeLink(datacenter, node.Node, node.PeerName)}
           badges={<NodeBadges node={node} servers={servers} />}
-          detail={<NodeServices health={node} onset={servicesSinceOf(node)} />}
+          detail={!node.isUnknown && <NodeServices health={node} onset={servicesSinceOf(node)} />}
         >
           {node.Node}
         </RowName>
@@ -113,7 +127,7 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: Brie
       width: '150px',
       narrowWidth: '128px',
       sortBy: ({ rank }) => rank,
-      cell: (node) => <NodeStatus node={node} condition={node.condition} />,
+      cell: (node) => (node.isUnknown ? <UnknownStatus /> : <NodeStatus node={node} condition={node.condition} />),
     },
     { id: 'Since', header: texts.since, width: '190px', cell: (node) => <Since onset={sinceOf(node)} /> },
     {

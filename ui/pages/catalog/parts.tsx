@@ -10,7 +10,6 @@ import {
   compareText,
   Facts,
   Filter,
-  Notice,
   RelativeTime,
   SearchBox,
   Status,
@@ -20,7 +19,6 @@ import {
 } from '../../components/kit/index.ts'
 import type { Live } from '../../live.ts'
 import { type Searchable, searcher } from './filters.ts'
-import { useLeader } from './reads.ts'
 import { useTexts } from './texts.ts'
 
 interface ConditionProps {
@@ -118,9 +116,14 @@ const SOURCES = { kubernetes: 'Kubernetes', nomad: 'Nomad', terraform: 'Terrafor
 const sourceLabel = (source: string) => labelIn(SOURCES, source)
 export const kindLabel = (kind: string): string => labelIn(useTexts.current().kinds, kind)
 
-export function NoLeaderNotice({ datacenter }: { datacenter: string }) {
+/** The health of what was imported through a peering that is failing. */
+export function UnknownStatus() {
   const texts = useTexts()
-  return useLeader(datacenter).value === '' ? <Notice tone="warning">{texts.noLeader}</Notice> : null
+  return (
+    <Status health="none" title={texts.unknownHelp}>
+      {texts.unknown}
+    </Status>
+  )
 }
 
 export function useSearch<T>(properties: Searchable<T>): (row: T) => boolean {

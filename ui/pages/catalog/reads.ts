@@ -1,8 +1,9 @@
 /** Live reads of the catalog. They go to the leader, or to any server while there is none. */
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks'
-import type { HealthHistory } from '../../../src/api/index.ts'
+import type { HealthHistory, Peering } from '../../../src/api/index.ts'
 import { Failures } from '../../../src/api/overview/failures.ts'
 import { type Live, useLive } from '../../live.ts'
+import { settings } from '../../settings.ts'
 
 type Params = Readonly<Record<string, string | undefined>>
 
@@ -51,4 +52,16 @@ export function useHealthHistory(datacenter: string, subject?: Params): Optional
 export function useFailures(datacenter: string, subject?: Params): Failures {
   const { value } = useHealthHistory(datacenter, subject)
   return useMemo(() => new Failures(value?.Failing ?? [], value?.Failing.length === value?.FailingCount), [value])
+}
+
+/** The peering endpoints ignore `dc`, so only the agent's own datacenter has an answer. */
+export const knowsPeerings = (datacenter: string): boolean => datacenter === settings.datacenter
+
+/** The peerings whose stream is down, by name. The health of what they have imported is out of date. */
+export function useFailingPeers(datacenter: string, isWanted: boolean): ReadonlyMap<string | undefined, Peering> {
+  const { value } = useRead<Peering[]>(datacenter, isWanted && knowsPeerings(datacenter) ? 'peerings' : undefined)
+  return useMemo(
+    () => new Map(value?.filter(({ State }) => State === 'FAILING').map((each) => [each.Name, each])),
+    [value],
+  )
 }

@@ -32,7 +32,7 @@ import { InstancePage } from './instance.tsx'
 import { InstanceList } from './instance-list.tsx'
 import { type Instance, withProxies } from './instances.ts'
 import { serviceLink } from './links.ts'
-import { HiddenNotice, NoLeaderNotice, ServiceBadges } from './parts.tsx'
+import { HiddenNotice, ServiceBadges } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
 import { useMissingRule } from './rules.ts'
 import { conditionOrStarting } from './starting.ts'
@@ -130,7 +130,6 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
           </>
         }
       />
-      <NoLeaderNotice datacenter={datacenter} />
       <Tabs
         label={name}
         tabs={TABS.map(

@@ -2,7 +2,7 @@
 
 import { Boxes } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
-import type { Peering, UiService } from '../../../src/api/index.ts'
+import type { UiService } from '../../../src/api/index.ts'
 import {
   availabilityOfService,
   rankOfService,
@@ -21,7 +21,6 @@ import {
   PageHeader,
   RowName,
   SortMenu,
-  Status,
   Table,
   TagList,
   Toolbar,
@@ -47,15 +46,15 @@ import {
   HealthFilter,
   HiddenNotice,
   kindLabel,
-  NoLeaderNotice,
   Search,
   ServiceBadges,
   Since,
   SourceFilter,
+  UnknownStatus,
   useOrders,
   useSearch,
 } from './parts.tsx'
-import { useFailures, useRead } from './reads.ts'
+import { useFailingPeers, useFailures, useRead } from './reads.ts'
 import { READ_NODES, READ_SERVICES } from './rules.ts'
 import { availabilityOrStarting } from './starting.ts'
 import { useTexts } from './texts.ts'
@@ -68,17 +67,9 @@ export default function Services({ route: { datacenter } }: { route: Route }) {
   return (
     <>
       <PageHeader title={texts.services} />
-      <NoLeaderNotice datacenter={datacenter} />
       <LiveValue live={live}>{(all) => <ServiceList datacenter={datacenter} all={all} live={live} />}</LiveValue>
     </>
   )
-}
-
-/** The peers whose stream is down, so that the health of their services is out of date. */
-function useFailingPeers(datacenter: string, all: readonly UiService[]): ReadonlySet<string | undefined> {
-  const hasImports = useMemo(() => all.some(({ PeerName }) => PeerName), [all])
-  const { value } = useRead<Peering[]>(datacenter, hasImports ? 'peerings' : undefined)
-  return useMemo(() => new Set(value?.filter(({ State }) => State === 'FAILING').map(({ Name }) => Name)), [value])
 }
 
 const keyOf = ({ Name, PeerName = '' }: UiService) => `${PeerName}/${Name}`
@@ -99,7 +90,10 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
   const texts = useTexts()
   const common = useCommonTexts()
   const failures = useFailures(datacenter)
-  const failingPeers = useFailingPeers(datacenter, all)
+  const failingPeers = useFailingPeers(
+    datacenter,
+    all.some(({ PeerName }) => PeerName),
+  )
   const [status, kind, source] = [useQueryList('status'), useQueryList('kind'), useQueryList('source')]
   const matches = useServiceSearch(datacenter)
   const orders = useOrders('Name')
@@ -164,9 +158,7 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
       sortBy: (service) => (isUnknown(service) ? UNKNOWN_RANK : rankOfService(service)),
       cell: (service) =>
         isUnknown(service) ? (
-          <Status health="none" title={texts.unknownHelp}>
-            {texts.unknown}
-          </Status>
+          <UnknownStatus />
         ) : (
           <div class="catalog-lines">
             <AvailabilityStatus availability={availabilityOrStarting(service)} />

@@ -14,7 +14,7 @@ import {
   useLanguage,
 } from '../../components/kit/index.ts'
 import { linkTo, navigate, type Route } from '../../router.ts'
-import { ConditionStatus, NoLeaderNotice } from '../catalog/parts.tsx'
+import { ConditionStatus } from '../catalog/parts.tsx'
 import { useOptionalRead } from '../catalog/reads.ts'
 import { type StartPhase, startPhases } from '../catalog/starting.ts'
 import { useHistoryTexts } from './texts.ts'
@@ -33,7 +33,6 @@ export default function HistoryPageView({ route: { datacenter, query } }: { rout
   return (
     <>
       <PageHeader title={texts.title} description={texts.help} />
-      <NoLeaderNotice datacenter={datacenter} />
       <Search key={`${service}/${node}`} datacenter={datacenter} selection={selection} />
       {live.unsupported ? (
         <Notice>{texts.unsupported}</Notice>

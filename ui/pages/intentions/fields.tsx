@@ -3,6 +3,7 @@ import type { DiscoveryChain, Peering } from '../../../src/api/index.ts'
 import { ComboField, Notice, RadioCards, TextField, useCommonTexts } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
+import { knowsPeerings } from '../catalog/reads.ts'
 import { useServiceNames } from '../config/primary.tsx'
 import { type Draft, newPermission } from './draft.ts'
 import { ACCESS_ICONS } from './labels.tsx'
@@ -22,7 +23,7 @@ export function PairFields({ datacenter, pair, errorOf, onChange }: Shared & { o
   const texts = useTexts()
   const local = useServiceNames(datacenter)
   // Without `peering:read` there are no suggestions, but a peer's name can still be typed.
-  const { value: peers = [] } = useLive<Peering[]>('/v1/peerings')
+  const { value: peers = [] } = useLive<Peering[]>(knowsPeerings(datacenter) ? '/v1/peerings' : undefined)
   const imported = peers.find(({ Name }) => Name === pair.peer)?.StreamStatus?.ImportedServices ?? []
   const optionsOf = (names: readonly string[]) => [
     { value: WILDCARD, label: texts.allServices },

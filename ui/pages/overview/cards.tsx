@@ -13,11 +13,16 @@ import { ReadFailure, Unchecked } from './unchecked.tsx'
 const SEVERITIES = ['critical', 'warning', 'passing']
 const PEERINGS_MAX = 8
 
-export function CertificatesCard({ certificates: { all, roots, report, coverage } }: { certificates: Certificates }) {
+export function CertificatesCard({ certificates }: { certificates: Certificates }) {
+  const { all, roots, report, isLocal, coverage } = certificates
   const texts = useTexts()
   const shown = all.filter(({ subtype, severity }) => subtype !== 'service' || severity !== 'passing')
   return (
-    <Card title={texts.certificates} icon={FileKey} description={texts.certificatesHelp}>
+    <Card
+      title={texts.certificates}
+      icon={FileKey}
+      description={isLocal ? texts.certificatesHelp : texts.remoteCertificatesHelp}
+    >
       {shown.map((certificate) => (
         <CertificateLine
           key={`${certificate.subtype}/${certificate.name}`}
@@ -60,7 +65,7 @@ function CertificateLine(props: Certificate & { status: CertificateReport['certi
 
 export function PeeringsCard({ datacenter, peerings }: { datacenter: string; peerings: Peerings }) {
   const texts = useTexts()
-  const { all, live, coverage, isLeaderless } = peerings
+  const { all, live, coverage, isLeaderless, isRemote } = peerings
   const rank = (peering: Peering) => SEVERITIES.indexOf(severityOfPeering(peering))
   return (
     <Card title={texts.peerings} icon={Handshake}>
@@ -73,7 +78,9 @@ export function PeeringsCard({ datacenter, peerings }: { datacenter: string; pee
       {all.length > PEERINGS_MAX && <a href={linkTo(datacenter, ['peers'])}>{texts.showAll(all.length)}</a>}
       {all.length === 0 && coverage === 'passing' && <p class="quiet">{texts.noPeerings}</p>}
       {coverage === 'loading' && <Loading />}
-      {isLeaderless && <Unchecked>{texts.needsLeader}</Unchecked>}
+      {(isRemote || isLeaderless) && (
+        <Unchecked>{isRemote ? texts.needsOwnAgent(datacenter) : texts.needsLeader}</Unchecked>
+      )}
       <ReadFailure live={live} permission="peering:read" />
     </Card>
   )

@@ -4,7 +4,6 @@ import { lastBackupTime, severityOfPeering, type Verdict, worstVerdict } from '.
 import { availabilityOfService, severityOf } from '../../../src/api/overview/availability.ts'
 import { conditionOf } from '../../../src/api/overview/health.ts'
 import { Button, Loading, Notice, PageHeader, RelativeTime, Stat, useCommonTexts } from '../../components/kit/index.ts'
-import { useConnected } from '../../live.ts'
 import { openLogin } from '../../login/prompt.ts'
 import { linkTo, type Route } from '../../router.ts'
 import { usePreference } from '../../session.ts'
@@ -104,12 +103,14 @@ function problemsOf({ checks, quorum, certificates, peerings, backups, replicas 
 function Headline({ parts }: { parts: Parts }) {
   const texts = useTexts()
   const common = useCommonTexts()
-  const isConnected = useConnected()
   const isAnonymous = usePreference('token') === '' && settings.acl
   const names = Object.keys(parts) as (keyof Parts)[]
   const verdict = worstVerdict(names.map((name) => parts[name].verdict))
   const tone = toneOf(verdict)
-  if (tone === undefined && !isConnected) return <Notice title={texts.disconnected} />
+  const { isStale, state: checked, problem } = parts.checks
+  // What is left without the health checks proves nothing.
+  const isUnknown = isStale || (checked === 'unchecked' && !problem?.forbidden)
+  if (tone === undefined && isUnknown) return <Notice tone="warning" title={texts.stateUnknown} />
   if (verdict === 'loading') return <Loading />
   const unchecked = names.filter((name) => parts[name].coverage === 'unchecked')
   const { state, tolerance = 0, autopilot } = parts.quorum
@@ -150,6 +151,7 @@ function Figures({ datacenter, parts: { checks, quorum, backups } }: { datacente
   }
   const servers = Object.values(quorum.autopilot.value?.Servers ?? {})
   const missing = quorum.autopilot.value?.Missing?.length ?? 0
+  const tolerance = checks.isStale ? undefined : quorum.tolerance
   const lastBackup = lastBackupTime(backups.all)
   const noBackup =
     backups.all.length > 0 ? texts.never : backups.coverage === 'passing' ? texts.notScheduled : NO_FIGURE
@@ -178,10 +180,10 @@ function Figures({ datacenter, parts: { checks, quorum, backups } }: { datacente
         icon={ShieldCheck}
         href={linkTo(datacenter, ['overview', 'server-status'])}
         tone={toneOf(quorum.verdict)}
-        value={quorum.state === 'leaderless' ? texts.quorum.leaderless : (quorum.tolerance ?? NO_FIGURE)}
+        value={quorum.state === 'leaderless' ? texts.quorum.leaderless : (tolerance ?? NO_FIGURE)}
         detail={
-          quorum.tolerance === undefined
-            ? quorum.verdict === 'unchecked' && texts.notChecked
+          tolerance === undefined
+            ? (quorum.verdict === 'unchecked' || quorum.tolerance !== undefined) && texts.notChecked
             : texts.healthyOf(servers.filter(({ Healthy }) => Healthy).length, servers.length + missing)
         }
       />

@@ -22,10 +22,11 @@ import { attribute, FAILING_INSTANCES } from '../../../src/api/overview/attribut
 import { WITH_INSTANCE_HEALTH } from '../../../src/api/overview/availability.ts'
 import { untimed } from '../../../src/api/overview/failures.ts'
 import { withoutMirrors } from '../../../src/model/catalog/drain-check.ts'
-import { type Live, useConnected, useLive } from '../../live.ts'
+import { useStale } from '../../components/kit/index.ts'
+import { type Live, useLive } from '../../live.ts'
 import { usePreference } from '../../session.ts'
 import { settings } from '../../settings.ts'
-import { useHealthHistory, useLeader, useOptionalRead, useRead } from '../catalog/reads.ts'
+import { knowsPeerings, useHealthHistory, useLeader, useOptionalRead, useRead } from '../catalog/reads.ts'
 
 /** While nothing fails, this is one small read, whatever the size of the catalog. */
 export function useChecks(datacenter: string) {
@@ -49,9 +50,7 @@ export function useChecks(datacenter: string) {
   const isAnonymous = usePreference('token') === '' && settings.acl
   const isComplete = history.value?.Complete ?? !(isAnonymous || reads.some(({ filtered }) => filtered))
   const state = worstVerdict(reads.map(stateOf))
-  // Without a leader, no failure reaches the catalog, not even that of a dead server.
-  const isLeaderless = useLeader(datacenter).value === ''
-  const isStale = !useConnected() || isLeaderless
+  const isStale = useStale()
   const coverage = worstVerdict([state, isComplete && !isStale ? 'passing' : 'unchecked'])
   return {
     history,
@@ -113,16 +112,31 @@ export function useCertificates(datacenter: string) {
   const all = assessCertificates(roots.value, report.value, nowMs)
   const reads: Live<unknown>[] = [...(roots.unsupported ? [] : [roots]), ...(isLocal ? [report] : [])]
   const coverage = worstVerdict(reads.map(stateOf))
-  return { all, roots, report, coverage, verdict: worstVerdict([coverage, ...all.map(({ severity }) => severity)]) }
+  return {
+    all,
+    roots,
+    report,
+    isLocal,
+    coverage,
+    verdict: worstVerdict([coverage, ...all.map(({ severity }) => severity)]),
+  }
 }
 
 export function usePeerings(datacenter: string) {
   // The streams run on the leader.
   const isLeaderless = useLeader(datacenter).value === ''
-  const live = useOptionalRead<Peering[]>(datacenter, isLeaderless ? undefined : 'peerings')
+  const isRemote = !knowsPeerings(datacenter)
+  const live = useOptionalRead<Peering[]>(datacenter, isLeaderless || isRemote ? undefined : 'peerings')
   const all = live.value ?? []
-  const coverage: Verdict = live.unsupported ? 'passing' : isLeaderless ? 'unchecked' : stateOf(live)
-  return { all, live, isLeaderless, coverage, verdict: worstVerdict([coverage, ...all.map(severityOfPeering)]) }
+  const coverage: Verdict = isLeaderless || isRemote ? 'unchecked' : live.unsupported ? 'passing' : stateOf(live)
+  return {
+    all,
+    live,
+    isLeaderless,
+    isRemote,
+    coverage,
+    verdict: worstVerdict([coverage, ...all.map(severityOfPeering)]),
+  }
 }
 
 export function useBackups(datacenter: string) {

@@ -57,7 +57,7 @@ export default function Servers({ route: { datacenter } }: { route: Route }) {
           <LiveValue live={members}>{(all) => <Members datacenter={datacenter} members={all} />}</LiveValue>
         </>
       )}
-      <Charts />
+      {isLocal && <Charts />}
     </>
   )
 }

@@ -7,7 +7,7 @@ export const useTexts = defineTexts({
     servers: 'Servers',
     fine: 'No problems found',
     partly: 'No problems found in what could be checked',
-    disconnected: 'The current state is unknown',
+    stateUnknown: 'The current state is unknown',
     unchecked: (names: string) => `Not fully checked: ${names}.`,
     separator: ', ',
     stop: '. ',
@@ -61,6 +61,7 @@ export const useTexts = defineTexts({
     notChecked: 'Not checked',
     needs: (permission: string) => `Not checked: this needs a token with ${permission}.`,
     failed: (reason: string) => `Not checked: ${reason}`,
+    needsOwnAgent: (datacenter: string) => `Not checked: only the UI of an agent in ${datacenter} shows this.`,
     needsLeader: 'Not checked: only a leader knows this.',
     tolerance: 'Failure tolerance',
     quorum: {
@@ -82,6 +83,7 @@ export const useTexts = defineTexts({
       `The datacenter keeps its quorum if ${counted(count, 'more server')} ${count === 1 ? 'fails' : 'fail'}.`,
     healthyOf: (healthy: number, all: number) => `${healthy} of ${counted(all, 'server')} healthy`,
     certificates: 'Certificates',
+    remoteCertificatesHelp: "The mesh's CA. Those of this datacenter's agents are not checked.",
     certificatesHelp: "The mesh's CA, and those of this agent",
     certificateNames: {
       root: 'Mesh root CA',
@@ -172,7 +174,7 @@ export const useTexts = defineTexts({
     servers: '服务器',
     fine: '未发现问题',
     partly: '在可检查的范围内未发现问题',
-    disconnected: '当前状态未知',
+    stateUnknown: '当前状态未知',
     unchecked: (names) => `未能完整检查：${names}。`,
     separator: '、',
     stop: '。',
@@ -226,6 +228,7 @@ export const useTexts = defineTexts({
     notChecked: '未检查',
     needs: (permission) => `未检查：需要具有 ${permission} 权限的令牌。`,
     failed: (reason) => `未检查：${reason}`,
+    needsOwnAgent: (datacenter) => `未检查：只有 ${datacenter} 中 agent 的界面才能显示此信息。`,
     needsLeader: '未检查：只有领导者掌握此信息。',
     tolerance: '容错数',
     quorum: {
@@ -245,6 +248,7 @@ export const useTexts = defineTexts({
     tolerates: (count) => `再有 ${count} 台服务器故障，数据中心仍能保持法定人数。`,
     healthyOf: (healthy, all) => `${all} 台服务器中 ${healthy} 台健康`,
     certificates: '证书',
+    remoteCertificatesHelp: '网格 CA。未检查此数据中心各 agent 的证书。',
     certificatesHelp: '网格 CA 以及此 agent 的证书',
     certificateNames: {
       root: '网格根 CA',

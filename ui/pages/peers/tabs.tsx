@@ -28,7 +28,7 @@ import { settings } from '../../settings.ts'
 import { AvailabilityStatus } from '../catalog/availability-status.tsx'
 import { isSelected, statusValuesOf, tally } from '../catalog/filters.ts'
 import { serviceLink } from '../catalog/links.ts'
-import { HealthFilter } from '../catalog/parts.tsx'
+import { HealthFilter, UnknownStatus } from '../catalog/parts.tsx'
 import { availabilityOrStarting } from '../catalog/starting.ts'
 import { writeAccess } from '../config/kinds.ts'
 import { useMayWrite } from '../config/primary.tsx'
@@ -36,21 +36,23 @@ import { useTexts } from './texts.ts'
 
 const EXPORTS = { kind: 'exported-services', name: 'default' }
 
-export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
+export function Imports({ peering: { Name: peer, State } }: { peering: Peering }) {
   const texts = useTexts()
   const common = useCommonTexts()
   const live = useLive<UiService[]>(`/v1/internal/ui/services?instance-health&brief&peer=${encodeURIComponent(peer)}`)
   const all = useMemo(() => (live.value ?? []).filter(({ Kind }) => Kind !== 'connect-proxy'), [live.value])
   const search = useQuery('filter').trim().toLowerCase()
   const statuses = useQueryList('status')
+  const isUnknown = State === 'FAILING'
+  const statusOf = (service: UiService) => (isUnknown ? ['unknown'] : statusValuesOf(service))
   const rows = useMemo(
     () =>
       all.filter(
         (each) =>
-          isSelected(statuses, statusValuesOf(each)) &&
+          isSelected(statuses, statusOf(each)) &&
           [each.Name, ...(each.Tags ?? [])].some((text) => text.toLowerCase().includes(search)),
       ),
-    [all, search, statuses],
+    [all, search, statuses, isUnknown],
   )
   const columns: Column<UiService>[] = [
     {
@@ -66,7 +68,8 @@ export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
       width: '10rem',
       narrowWidth: '7.5rem',
       sortBy: rankOfService,
-      cell: (each) => <AvailabilityStatus availability={availabilityOrStarting(each)} />,
+      cell: (each) =>
+        isUnknown ? <UnknownStatus /> : <AvailabilityStatus availability={availabilityOrStarting(each)} />,
     },
     { id: 'instances', header: texts.instances, width: '7rem', cell: ({ InstanceCount }) => InstanceCount },
     { id: 'tags', header: common.tags, show: 'wide', cell: ({ Tags }) => <TagList tags={Tags} max={3} /> },
@@ -82,7 +85,7 @@ export function Imports({ peering: { Name: peer } }: { peering: Peering }) {
           <>
             <Toolbar count={[rows.length, all.length]}>
               <SearchBox placeholder={texts.serviceSearch} />
-              <HealthFilter counts={tally(all, statusValuesOf)} />
+              <HealthFilter counts={tally(all, statusOf)} />
             </Toolbar>
             <Table
               label={texts.tabs['imported-services']}
