@@ -108,6 +108,17 @@ test('servers at their memory limit undo a registration, but not maintenance mod
   assert.ok(agent.wake().settle().catalog.checks.has('_service_maintenance:web'))
 })
 
+test('servers at their memory limit do not undo the change of an instance, which may be a demotion', () => {
+  const agent = new Agent()
+  const demoted = agent.ask({
+    kind: 'register-service',
+    registration: web({ service: service('web', { Tags: ['replica'] }) }),
+  })
+  agent.fail('memory-full', /replica/)
+  assert.equal(demoted(), 'ok')
+  assert.deepEqual(agent.wake().settle().catalog.services.get('web')!.Tags, ['replica'])
+})
+
 test('an unknown error is a refusal if it hits only this write, and hits it again', () => {
   const agent = new Agent()
   const unlucky = agent.ask(register('a'))

@@ -10,7 +10,7 @@ import { isScannable } from '../../base/invariants.ts'
 import { fold } from '../../base/text/text.ts'
 import type { Instant } from '../../base/text/units.ts'
 import { earliest } from './checks.ts'
-import type { LocalContext, LocalRequest, Refusal } from './messages.ts'
+import type { LocalContext, Refusal } from './messages.ts'
 import { type Ids, overlap } from './state.ts'
 import type { UndoLog } from './undo.ts'
 
@@ -25,7 +25,8 @@ interface Request {
   changed: Ids
   deadline: Instant
   isStored: boolean
-  registersService: boolean
+  /** It registers an instance that the agent did not have. */
+  addsService: boolean
   /** Whether the current run includes its changes. */
   isPlanned: boolean
   refusal?: Refusal
@@ -48,9 +49,13 @@ export class Answers {
     this.#rollBack = rollBack
   }
 
-  add(now: Instant, { ticket, kind }: LocalRequest, changed: Ids, waits: boolean): void {
-    const registersService = kind === 'register-service'
-    const request = { changed, deadline: now + WAIT_MS_MAX, isStored: false, registersService, isPlanned: false }
+  add(
+    now: Instant,
+    { ticket, addsService }: { ticket: number; addsService: boolean },
+    changed: Ids,
+    waits: boolean,
+  ): void {
+    const request = { changed, deadline: now + WAIT_MS_MAX, isStored: false, addsService, isPlanned: false }
     this.#requests.set(ticket, request)
     if (waits) this.#waiting.set(ticket, request)
   }
@@ -80,8 +85,8 @@ export class Answers {
   refuse(ticket: number, { code, message }: Refusal): Ids | undefined {
     const request = this.#waiting.get(ticket)
     if (request === undefined) return undefined
-    // A reload, maintenance mode or a failing check must take effect although the servers are full.
-    if (code === 'memory-full' && !request.registersService) return undefined
+    // A reload, maintenance mode, a lost role or a failing check must take effect although the servers are full.
+    if (code === 'memory-full' && !request.addsService) return undefined
     request.refusal ??= { code: code === 'too-large' || code === 'memory-full' ? code : 'bad-request', message }
     request.isPlanned = false
     const { services, checks } = this.#rollBack(ticket)

@@ -251,6 +251,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
     const { ticket } = request
     const changed = noIds()
     const { meta } = this.#context.settings
+    const given = request.kind === 'register-service' ? request.registration.service : undefined
+    const addsService = given !== undefined && this.#state.serviceIdLike(given.ID || given.Service) === undefined
     this.#ticket = ticket
     const message = this.#state.collect(changed, () => this.#apply(now, request))
     this.#ticket = undefined
@@ -264,7 +266,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
     addSubject(changed, request)
     // A request that repeats one in progress promises the same.
     const waits = hasChanged || (this.#sync.isSending(changed) && !this.#answers.isOutage(now))
-    this.#answers.add(now, request, changed, waits && this.#sync.isRunning)
+    this.#answers.add(now, { ticket, addsService }, changed, waits && this.#sync.isRunning)
     this.#effects.push({ kind: 'done', ticket })
   }
 
