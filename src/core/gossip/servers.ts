@@ -33,8 +33,6 @@ export interface ServerInfo {
   address: string
   /** Whether gossip considers it failed. Such a server is a last resort. */
   failed: boolean
-  /** Since when it has been failed, if it has a data ID. */
-  failedAt?: Instant
   /** The data ID of its state, if it announces one. */
   dataId?: string
   /** It is between two programs, so a call would wait for the next one. */
@@ -93,7 +91,6 @@ export function makeServers({ random }: { random: Random }): Servers {
     if (server === undefined) return
     const list = lists.get(server.datacenter)
     const at = list?.servers.findIndex(({ name }) => name === server.name) ?? -1
-    if (server.failed && server.dataId !== undefined) server.failedAt = list?.servers[at]?.failedAt ?? now
     if (event === 'leave' || event === 'reap') {
       if (list === undefined || at < 0) return
       list.servers = list.servers.toSpliced(at, 1)

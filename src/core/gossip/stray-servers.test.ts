@@ -4,28 +4,26 @@ import { test } from 'node:test'
 import type { ServerInfo } from './servers.ts'
 import { withoutStrays } from './stray-servers.ts'
 
-const MINUTE = 60_000
-
-/** Each letter is a server's data ID. A capital one failed at time 0, and `-` has no ID. */
-function called(letters: string, now = 0): string {
+/** Each letter is a server's data ID. A capital one has failed, and `-` has no ID. */
+function called(letters: string, unreachable: number[] = []): string {
   const servers = [...letters].map((name) => ({
     name,
+    failed: name !== name.toLowerCase(),
     ...(name !== '-' && { dataId: name.toLowerCase() }),
-    ...(name !== name.toLowerCase() && { failedAt: 0 }),
-  }))
-  return withoutStrays(servers as ServerInfo[], now)
+  })) as ServerInfo[]
+  return withoutStrays(servers, (server) => unreachable.includes(servers.indexOf(server)))
     .map(({ name }) => name)
     .join('')
 }
 
 test('a minority with other data is not called, unlike a server without an ID', () => {
   assert.equal(called('baa'), 'aa')
+  assert.equal(called('baa', [1]), 'aa')
   assert.equal(called('-baa'), '-aa')
   assert.equal(called('a--'), 'a--')
 })
 
-test('a rebuilt datacenter is called at once, or after five minutes if it has fewer servers', () => {
-  assert.equal(called('bbbAAA'), 'bbbAAA')
-  assert.equal(called('bAA', 4 * MINUTE), 'AA')
-  assert.equal(called('bAA', 5 * MINUTE), 'b')
+test('a datacenter that is rebuilt with fewer servers is called as soon as the old ones are gone', () => {
+  assert.equal(called('bAA'), 'b')
+  assert.equal(called('baa', [1, 2]), 'baa')
 })

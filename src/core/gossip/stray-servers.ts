@@ -4,23 +4,25 @@
  * The pool itself admits it, since it cannot tell it from the first server of a datacenter that is being rebuilt.
  */
 import { maxOf } from '../../base/data/lists.ts'
-import type { Instant, Millis } from '../../base/text/units.ts'
 import type { ServerInfo } from './servers.ts'
 
-/** A failed server counts for its data this long, so that a reboot of the majority does not hand over the datacenter. */
-const FAILED_COUNTS_MS: Millis = 300_000
-
 /**
- * Leaves out the servers whose data ID fewer servers have than another. A server without an ID is never left out.
+ * Leaves out the servers whose data ID fewer live servers have than another, as long as one of those can be reached. A
+ * server without an ID is never left out.
  * @param servers those of one datacenter
  */
-export function withoutStrays(servers: readonly ServerInfo[], now: Instant): readonly ServerInfo[] {
+export function withoutStrays(
+  servers: readonly ServerInfo[],
+  isUnreachable: (server: ServerInfo) => boolean,
+): readonly ServerInfo[] {
   const first = servers.find(({ dataId }) => dataId !== undefined)?.dataId
   if (servers.every(({ dataId = first }) => dataId === first)) return servers
-  const counts = new Map<string, number>()
-  for (const { dataId, failedAt = now } of servers) {
-    if (dataId !== undefined && now - failedAt < FAILED_COUNTS_MS) counts.set(dataId, (counts.get(dataId) ?? 0) + 1)
-  }
-  const most = maxOf([...counts.values()], 0)
-  return servers.filter(({ dataId }) => dataId === undefined || (counts.get(dataId) ?? 0) === most)
+  const live = servers.filter(({ dataId, failed }) => dataId !== undefined && !failed)
+  const clusters = Map.groupBy(live, ({ dataId }) => dataId)
+  const reachable = [...clusters.values()].filter((cluster) => !cluster.every(isUnreachable))
+  const most = maxOf(
+    reachable.map(({ length }) => length),
+    0,
+  )
+  return servers.filter(({ dataId }) => dataId === undefined || (clusters.get(dataId)?.length ?? 0) >= most)
 }

@@ -33,6 +33,7 @@ import { type LocalServers, ServerContact } from './contact.ts'
 import { Hedging } from './hedging.ts'
 import { isWaitingRead } from './hold.ts'
 import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
+import { UnreachableServers } from './unreachable-servers.ts'
 
 /** Minimum time from one probe to another that a watch asks for. */
 const REFRESH_INTERVAL_MS: Millis = 250
@@ -114,8 +115,10 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
   followServers({ pools, pool, datacenter }, addressed)
 
+  const unreachable = new UnreachableServers(host, pool)
+
   function of(wanted: string): readonly ServerInfo[] {
-    const known = area === 'wan' ? withoutStrays(servers.of(wanted), host.now()) : servers.of(wanted)
+    const known = area === 'wan' ? withoutStrays(servers.of(wanted), unreachable.has) : servers.of(wanted)
     // A server whose refutations cannot arrive may only seem to have failed.
     const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(wanted)
     return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
@@ -176,7 +179,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       if (isSilent) monitor.send({ kind: 'probe', address, toleratedMs: FAILED_PROBE_MS })
       return isSilent
     },
-    async send(server, method, args, attempt) {
+    async send(server, method, args, call) {
+      const attempt = area === 'wan' ? unreachable.watching(call) : call
       if (needsProbe(server)) await requireResponse(host, monitor.probe(server.address), contact)
       const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
       const reply = await (isHedged
