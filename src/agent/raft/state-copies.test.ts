@@ -3,16 +3,16 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { surplusCopies } from './state-copies.ts'
 
-const HOUR = 3_600_000
-const surplus = (...hours: number[]) =>
+const DAY = 86_400_000
+const surplus = (...days: number[]) =>
   surplusCopies(
-    hours.map((hour) => hour * HOUR),
-    hours.at(-1)! * HOUR,
-  ).map((time) => time / HOUR)
+    days.map((day) => day * DAY),
+    days.at(-1)! * DAY,
+  ).map((time) => time / DAY)
 
-test('three copies are kept: the first of the last day, and the newest others', () => {
-  assert.deepEqual(surplus(1, 2, 3), [])
-  assert.deepEqual(surplus(1, 2, 3, 4), [2])
-  assert.deepEqual(surplus(1, 50, 51, 52), [1])
-  assert.deepEqual(surplus(1, 50, 100, 150), [1])
+test('the newest five copies are kept, and the first three of the last 30 days', () => {
+  assert.deepEqual(surplus(1, 2, 3, 4, 5, 6, 7, 8), [])
+  assert.deepEqual(surplus(1, 2, 3, 4, 5, 6, 7, 8, 9), [4])
+  assert.deepEqual(surplus(1, 100, 200, 300, 400), [])
+  assert.deepEqual(surplus(1, 100, 101, 102, 103, 104), [1])
 })

@@ -13,9 +13,10 @@ import { archiveAppliedState, archiveWholeState, type WholeStateDeps } from './w
 type Occasion = 'rebuild' | 'restore' | 'replication'
 
 /** For each occasion. */
-const KEPT = 3
-/** Attempts to repair a mistake follow it within this time, and must not push out the copy from before it. */
-const SERIES_MS: Millis = 86_400_000
+const NEWEST_KEPT = 5
+/** These are kept too, so that any number of later attempts leaves the copies from before a recent mistake. */
+const FIRST_KEPT = 3
+const RECENT_MS: Millis = 30 * 86_400_000
 /** A copy is of an immutable view, so after this time it is finished while the state is being replaced. */
 const WAIT_MS_MAX: Millis = 30_000
 /** The kinds of replicated data start at about the same time, and share a copy. */
@@ -113,12 +114,12 @@ export class StateCopies {
 }
 
 /**
- * The copies to remove. The first one of the last day stays, and the newest ones.
+ * The copies to remove. The first of the recent ones stay, and the newest ones.
  * @param times when each was made, the oldest first
  */
 export function surplusCopies(times: readonly WallMs[], now: WallMs): WallMs[] {
-  const first = times.find((time) => now - time < SERIES_MS) ?? times.at(-1)
-  return times.filter((time) => time !== first).slice(0, 1 - KEPT)
+  const first = times.filter((time) => now - time < RECENT_MS).slice(0, FIRST_KEPT)
+  return times.slice(0, -NEWEST_KEPT).filter((time) => !first.includes(time))
 }
 
 const folderOf = (occasion: Occasion) => `before-${occasion}`
