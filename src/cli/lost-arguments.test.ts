@@ -15,6 +15,7 @@ for (const [line, message] of [
   ['maint -enable false', /Write -enable=false/],
   ['maint -disable -service=', /^-service is empty/],
   ['maint -enable -reason new disk -service=web', /^The flag -service follows an argument/],
+  ['maint -enable -reason -service=web', /^-reason has no value/],
   ['maint -enable -service=a -service=b', /^-service is given more than once/],
   ['keyring -remove=a b', /^Unexpected argument\. /],
   ['acl token delete -accessor-id=a b', /^Unexpected argument "b"/],

@@ -54,6 +54,9 @@ export function lostArgumentError(name: string, command: Command, argv: readonly
   const misplaced = takesAnyText ? undefined : rest.find((word) => flagOf(command, word) !== undefined)
   if (misplaced !== undefined)
     return `The flag ${misplaced.split('=')[0]} follows an argument. Put the options before the arguments.`
+  const swallowed =
+    name in NEEDS_VALUE || WITHOUT_ARGUMENTS.includes(name) ? flagAsValue(command, argv, rest) : undefined
+  if (swallowed !== undefined) return `${swallowed} has no value, and would take the next flag for one.`
   const stray = WITHOUT_ARGUMENTS.includes(name) ? strayError(name, command, argv, rest) : undefined
   if (stray !== undefined) return stray
   const empty = NEEDS_VALUE[name]?.find((flag) => valuesOf(flag).includes(''))
@@ -71,6 +74,13 @@ function keepingRepeats(flag: FlagSpec): FlagSpec {
 function flagOf({ flags }: Command, word = ''): FlagSpec | undefined {
   const name = /^--?([^=]+)/.exec(word)?.[1]
   return flags.find((flag) => flag.name === name)
+}
+
+/** Finds a flag whose value was an unset variable without quotes, as in `-reason $WHY -service=web`. */
+function flagAsValue(command: Command, argv: readonly string[], rest: readonly string[]): string | undefined {
+  const options = argv.slice(0, argv.length - rest.length)
+  const takesNext = (word: string) => !word.includes('=') && (flagOf(command, word)?.kind ?? 'bool') !== 'bool'
+  return options.find((word, at) => takesNext(word) && flagOf(command, options[at + 1]) !== undefined)
 }
 
 function isSingleSelector(name: string, flag: FlagSpec): boolean {

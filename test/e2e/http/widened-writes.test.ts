@@ -46,7 +46,7 @@ test('delete-tree needs a key, which may be empty', async () => {
 test('one empty ID does not select the node', async () => {
   const Node = 'db-1'
   await consul.catalog.register({ Node, Address: '127.0.0.2', Service: { Service: 'db' } })
-  for (const empty of [{ ServiceID: '' }, { CheckID: '' }])
+  for (const empty of [{ ServiceID: '' }, { CheckID: '' }, { ServiceID: null }])
     assert.equal(await status('PUT', 'catalog/deregister', { Node, ...empty }), 400)
   const drain = { Node, Reason: 'test', Force: true, DryRun: true }
   for (const empty of [{ ServiceID: '' }, { ServiceName: '' }, { ServiceName: 'db', Node: '' }])

@@ -101,13 +101,18 @@ export async function decodeRegister(exchange: RpcExchange): Promise<RegisterReq
   }
 }
 
+/** Null is what `None` or a missing value in jq becomes, so it must differ from an omitted field. */
+function emptyIfNull(decode: Decode<string>): Decode<string> {
+  return (value, at) => decode(value, at) ?? ''
+}
+
 const deregisterRequest = struct<DeregisterRequest & { Address: string }>(
   // `Address` is obsolete but still accepted.
   {
     Datacenter: text,
     Node: text,
-    ServiceID: text,
-    CheckID: textOf('types.CheckID'),
+    ServiceID: emptyIfNull(text),
+    CheckID: emptyIfNull(textOf('types.CheckID')),
     Token: text,
     Address: text,
     PeerName: sparse(text),
