@@ -64,6 +64,9 @@ test('another origin is recognized with and without Sec-Fetch-Site', async () =>
     ['served', 'PUT', proxied],
     ['served', 'DELETE', proxied],
     ['served', 'OPTIONS', CROSS_SITE],
+    ['served', 'GET', { ...CROSS_SITE, 'x-forwarded-for': '10.0.0.1' }],
+    ['served', 'PUT', { ...CROSS_SITE, 'x-real-ip': '10.0.0.1' }],
+    ['origin', 'POST', { ...CROSS_SITE, 'x-forwarded-for': '10.0.0.1' }],
     ['served', 'GET', { ...BROWSER, 'sec-fetch-site': 'none' }],
   ] as const)
     assert.equal(await verdict(headers, method), expected, `${method} ${JSON.stringify(headers)}`)
@@ -97,6 +100,7 @@ test('a public name on loopback is refused to a browser, however its page disgui
     { 'user-agent': 'Mozilla/5.0 (Windows NT; Windows NT 10.0; en-US) WindowsPowerShell/5.1.19041.1682' },
     { 'user-agent': 'python-requests/2.32.3', 'accept-encoding': 'gzip, deflate' },
     { ...BROWSER, 'sec-fetch-site': 'same-origin', referer: 'https://evil.example:8500/ui/' },
+    { ...BROWSER, 'sec-fetch-site': 'same-origin' },
   ] as Headers[])
     assert.equal(await verdict({ ...headers, host }), 'served', JSON.stringify(headers))
   for (const from of ['::1', '::ffff:127.0.0.1', '127.0.1.1'])

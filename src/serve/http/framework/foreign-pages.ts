@@ -16,6 +16,7 @@ const USUAL_HOST = /^(?:127\.0\.0\.1|localhost)(?::\d+)?$/
 const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/
 /** PowerShell and several libraries also start with `Mozilla/5.0`, but name no engine. */
 const BROWSER_ENGINE = /\b(?:AppleWebKit|Gecko|Trident)\//
+const PROXY_HEADERS = ['x-forwarded-for', 'x-real-ip', 'forwarded', 'via']
 const JSON_TYPE = /^application\/json *(?:;|$)/i
 const URL_ORIGIN = /^[^/]*\/\/[^/?#]*/
 /** They give nothing to a caller without credentials, and the UI needs them to get a token. */
@@ -44,14 +45,16 @@ export class ForeignPages {
     if (site === undefined && origin === undefined && USUAL_HOST.test(host)) return undefined
     // A page under a rebound name can have the origin `null` too.
     if (origin !== undefined && origin !== 'null' && this.#allowedOrigins.includes(origin)) return undefined
-    if (isCrossOrigin(request, site, origin, host)) {
+    if (isCrossOrigin(request, site, origin, host) && !isLeftToProxy(request)) {
       const page = origin ?? referrerOrigin(request)
       if (this.#allowsAnyOrigin || this.#allowedOrigins.includes(page)) return undefined
       return `a browser sent this request for a page of another origin${page && ` (${shown(page)})`}. To allow that origin, set Access-Control-Allow-Origin in http_config.response_headers`
     }
     // On other addresses, users reach an agent under names that it cannot know.
     if (!LOOPBACK.test(request.remote.host) || !isBrowser(request, site, origin)) return undefined
-    if (isVerifiedName(request, site, origin) || isOwnHost(host, this.#ownHosts)) return undefined
+    // Under a public name, a browser sends `Sec-Fetch-Site` only over HTTPS, so it has verified a certificate for it.
+    const isHttps = site !== undefined && !(origin ?? referrerOrigin(request)).startsWith('http://')
+    if (isHttps || site === 'none' || isOwnHost(host, this.#ownHosts)) return undefined
     if (context.acl.enabled && LOGIN_PATHS.test(path)) return undefined
     return `a browser reached this agent on loopback under the name ${shown(hostName(host))}, as a web page does by DNS rebinding. If that name is yours, add it to proconsul.allowed_http_hosts`
   }
@@ -76,6 +79,15 @@ function isCrossOrigin(request: HttpRequest, site: Header, origin: Header, host:
   return origin !== undefined && !origin.endsWith(`://${host.toLowerCase()}`) && !needsPreflight(request)
 }
 
+/**
+ * Whether a proxy in front decides on CORS. Without its consent, the browser sends no such write, and shows the page no
+ * response. A page cannot add these headers without a preflight.
+ */
+function isLeftToProxy(request: HttpRequest): boolean {
+  const isProxied = PROXY_HEADERS.some((name) => request.header(name) !== undefined)
+  return isProxied && (request.method === 'GET' || needsPreflight(request))
+}
+
 /** Whether a browser sends this request to another origin only after a CORS preflight has allowed it. */
 function needsPreflight(request: HttpRequest): boolean {
   return (
@@ -94,11 +106,6 @@ function isBrowser(request: HttpRequest, site: Header, origin: Header): boolean 
   // A page can replace `User-Agent`. It cannot remove `Accept-Language`, or change the encodings to those of Deno.
   const encodings = request.header('accept-encoding') ?? 'identity'
   return request.header('accept-language') !== undefined && /deflate|identity/.test(encodings)
-}
-
-/** Whether the user has typed the name, or the browser has verified a certificate for it. */
-function isVerifiedName(request: HttpRequest, site: Header, origin: Header): boolean {
-  return site === 'none' || (site !== undefined && (origin ?? referrerOrigin(request)).startsWith('https://'))
 }
 
 function referrerOrigin(request: HttpRequest): string {

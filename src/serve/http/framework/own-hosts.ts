@@ -9,7 +9,7 @@ export interface OwnHosts {
 }
 
 /** Domains that are reserved for private use, so that nobody can register a name in them. */
-const PRIVATE_DOMAINS = ['.localhost', '.local', '.localdomain', '.internal', '.home.arpa']
+const PRIVATE_DOMAINS = ['.localhost', '.local', '.localdomain', '.internal', '.home.arpa', '.lan', '.home', '.corp']
 
 /** Any port is accepted: it differs behind an SSH tunnel or a port mapping. */
 export function isOwnHost(host: string, own?: OwnHosts): boolean {
