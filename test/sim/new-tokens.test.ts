@@ -41,4 +41,5 @@ test('unknown tokens are refused soon, and a flood of them costs the leader a fe
     leader.suspend()
     await dc.sleep(1000)
     assert.ok((await refusalMs(1001)) < 1100)
+    assert.ok((await refusalMs(1002)) < 50)
   }))

@@ -3,7 +3,7 @@
  * of the leader's log, so their number does not load the leader.
  */
 import { ignoreError } from '../../../base/ignore-error.ts'
-import type { Millis } from '../../../base/text/units.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
 import { pollUntil, settledWithin, sleep } from '../../../host/sleep.ts'
@@ -15,6 +15,8 @@ const PAUSE_MS: Millis = 10
 const POLL_MS: Millis = 5
 /** Of a round: many times the interval at which an idle leader announces its commit index. */
 const TIMEOUT_MS: Millis = 1000
+/** After a round has timed out, as with a silent leader, nobody waits for this long. */
+const BACKOFF_MS: Millis = 10_000
 
 export interface LeaderCatchUpDeps {
   host: Pick<Host, 'now' | 'wake'>
@@ -29,6 +31,7 @@ export function leaderCatchUp({ host, store, replica, pool }: LeaderCatchUpDeps)
   let turn: Promise<unknown> = Promise.resolve()
   /** The round that has not asked yet. An earlier answer may precede the caller's write. */
   let next: Promise<unknown> | undefined
+  let backoff: { address: string; until: Instant } | undefined
 
   function leaderAddress(): string | undefined {
     const { leading, leader } = replica.role()
@@ -45,12 +48,14 @@ export function leaderCatchUp({ host, store, replica, pool }: LeaderCatchUpDeps)
     const applied = asked.then(({ LastIndex }) =>
       pollUntil(host, () => store.applied >= LastIndex, { intervalMs: POLL_MS, timeoutMs: deadline - host.now() }),
     )
-    return settledWithin(host, TIMEOUT_MS, applied)
+    return settledWithin(host, TIMEOUT_MS, applied).then(() => {
+      if (host.now() >= deadline) backoff = { address, until: host.now() + BACKOFF_MS }
+    })
   }
 
   return () => {
     const address = leaderAddress()
-    if (address === undefined) return undefined
+    if (address === undefined || (address === backoff?.address && host.now() < backoff.until)) return undefined
     next ??= startRound(address)
     return next
   }
