@@ -12,6 +12,8 @@ import { BLOCKS, emptyNameText, fieldsOf, RULE_WORDS } from '../../model/acl/rul
 const SCOPES = ['namespace', 'namespace_prefix', 'partition', 'partition_prefix']
 /** A resource of Consul 1.17 and later, of which there are no instances here. */
 const LATER_BLOCKS = ['identity', 'identity_prefix']
+/** The usual key of a comment in JSON. */
+const COMMENT = '//'
 const SHOWN_CHARS_MAX = 100
 
 /** @returns what is wrong with the first such part, and how to correct it */
@@ -24,7 +26,7 @@ export function* ignoredPart(rules: HclObject, slice: SliceCounter): Slices<stri
     else if (SCOPES.includes(lower)) {
       if (yield* deniesWithin(lower, value, slice))
         problem = `a "deny" within ${lower} would have no effect, since only Consul Enterprise has such blocks; move the rules out of it`
-    } else if (!RULE_WORDS.includes(lower) && !LATER_BLOCKS.includes(lower) && !isEmpty(value))
+    } else if (!RULE_WORDS.includes(lower) && ![...LATER_BLOCKS, COMMENT].includes(lower) && !isEmpty(value))
       problem = `unknown rule ${shown(word)}${remedy(word, RULE_WORDS)}`
     if (problem !== undefined) return problem
   }
@@ -52,7 +54,7 @@ function* ignoredField(block: string, labelled: HclValue, slice: SliceCounter): 
     for (const [field, value] of membersOf(bodies)) {
       if (slice.full()) yield
       const lower = field.toLowerCase()
-      if (known.includes(lower) || isEmpty(value)) continue
+      if (known.includes(lower) || field === COMMENT || isEmpty(value)) continue
       // HashiCorp's own tools and tutorials have this misspelling. Without it, the rule grants at most `read`.
       if (lower === 'intention' && known.includes('intentions') && (value === 'read' || value === 'write')) continue
       return `unknown field ${shown(field)} in ${block} ${shown(name)}${remedy(field, known)}`

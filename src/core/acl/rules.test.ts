@@ -186,6 +186,7 @@ suite('parts of new rules that would be ignored', () => {
       'Service "key_prefx" { POLICY = "read", Intentions = "deny" }',
       'key { "a" { policy = "read" } }\nnode = { a = { policy = "read" } }',
       'service "a" { policy = "write" intention = "read" }',
+      '{"//": "a", "key": {"a": {"//": "c", "policy": "read"}}}',
       'identity_prefix "" { policy = "write" intentions = "write" }',
       'partition "default" { mesh = "write" namespace_prefix "" { policy = "write" key "deny" { policy = "read" } } }',
       'partition "default" { namespace "team" { key "a" { policy = "deny" } } }',
