@@ -33,7 +33,9 @@ export function evidenceOf({ Source, AccessorID, Lacks }: TokenState): string[] 
 function overrideOf({ report }: Examined, { Source }: TokenState): string[] {
   const isOverridden = report?.Configuration?.Overridden.includes(`acl.tokens.${Source}`)
   return isOverridden
-    ? ['that token was set over HTTP, and takes precedence over the one in the configuration files']
+    ? [
+        'that token was set over HTTP, and takes precedence over the one in the configuration files until you set an empty one and reload',
+      ]
     : []
 }
 
