@@ -65,7 +65,7 @@ test('another origin is recognized with and without Sec-Fetch-Site', async () =>
     ['served', 'DELETE', proxied],
     ['served', 'OPTIONS', CROSS_SITE],
     ['served', 'GET', { ...CROSS_SITE, 'x-forwarded-for': '10.0.0.1' }],
-    ['served', 'PUT', { ...CROSS_SITE, 'x-real-ip': '10.0.0.1' }],
+    ['served', 'PUT', { ...CROSS_SITE, connection: 'close' }],
     ['origin', 'POST', { ...CROSS_SITE, 'x-forwarded-for': '10.0.0.1' }],
     ['served', 'GET', { ...BROWSER, 'sec-fetch-site': 'none' }],
   ] as const)

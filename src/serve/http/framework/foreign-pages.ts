@@ -84,7 +84,9 @@ function isCrossOrigin(request: HttpRequest, site: Header, origin: Header, host:
  * response. A page cannot add these headers without a preflight.
  */
 function isLeftToProxy(request: HttpRequest): boolean {
-  const isProxied = PROXY_HEADERS.some((name) => request.header(name) !== undefined)
+  // By default nginx adds none of them, but unlike a browser it closes the connection.
+  const isProxied =
+    PROXY_HEADERS.some((name) => request.header(name) !== undefined) || request.header('connection') === 'close'
   return isProxied && (request.method === 'GET' || needsPreflight(request))
 }
 
