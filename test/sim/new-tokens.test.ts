@@ -18,6 +18,23 @@ test('a new token is accepted at once by followers and by a client agent', () =>
     }
   }))
 
+test('a follower learns of a new permission within a round trip', () =>
+  inDatacenter(3, async (dc) => {
+    const leader = await dc.leader()
+    const at = dc.servers.find((server) => server !== leader)!
+    const { ID } = await dc.json<{ ID: string }>('PUT /v1/acl/policy', {
+      Name: 'p',
+      Rules: 'agent_prefix "" { policy = "read" }',
+    })
+    for (let round = 0; round < 5; round++) {
+      const { AccessorID, SecretID: token } = await dc.json<Record<string, string>>('PUT /v1/acl/token', {})
+      await dc.sleep(500)
+      await dc.send(`PUT /v1/acl/token/${AccessorID}`, { Policies: [{ ID }] }, { at: leader })
+      await dc.sleep(10)
+      assert.match(await dc.send('GET /v1/agent/self', '', { at, token }), /^200 /)
+    }
+  }))
+
 test('unknown tokens are refused soon, and a flood of them costs the leader a few calls', () =>
   inDatacenter(3, async (dc) => {
     const leader = await dc.leader()

@@ -6,7 +6,14 @@
 import { ignoreError } from '../../base/ignore-error.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { uuidError } from '../../base/uuid.ts'
+import type { Entry } from '../../core/raft/messages.ts'
 import type { Host } from '../../host/host.ts'
+import { COMMAND_NUMBERS } from '../../model/command.ts'
+
+const GRANTS = new Set<number>([COMMAND_NUMBERS.ACLTokenSet, COMMAND_NUMBERS.ACLPolicySet, COMMAND_NUMBERS.ACLRoleSet])
+
+/** A follower asks to learn of such an entry's commit at once, since a client may use the new permissions next. */
+export const changesGrants = ({ type, data }: Entry): boolean => type === 'command' && GRANTS.has(data[0]!)
 
 const WINDOW_MS: Millis = 1000
 /** Once this many secrets have waited in vain within a window, no other waits until it ends. */

@@ -33,6 +33,7 @@ import { oneRequest, type ResponseListener } from '../../../serve/grpc/methods.t
 import { GRPC, GrpcError } from '../../../wire/grpc/frames.ts'
 import { SUBSCRIBE_PATH, subscribeRequest } from '../../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../../wire/protobuf/protobuf.ts'
+import { changesGrants } from '../../acl/new-tokens.ts'
 import { type ResolvedToken, type ResolveToken, UNRESTRICTED } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { trackRestores } from '../../dispatch/reads/blocking-queries.ts'
@@ -132,7 +133,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
   replica.onStalled((entry) => {
     if (entry !== undefined) endAll(BEHIND)
   })
-  replica.awaitCommitsOf((entry) => publisher.awaits(entry))
+  replica.awaitCommitsOf((entry) => publisher.awaits(entry) || changesGrants(entry))
 
   function endAll(reason: GrpcError): void {
     publisher.endAll(reason)
