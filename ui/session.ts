@@ -9,11 +9,13 @@ interface Preferences {
   token: string
   /** The datacenter and the secret, with a space between, if this browser's own login has created the token. */
   issued: string
+  /** Changes at each logout, so that all tabs notice it. */
+  loggedOutAt: string
   theme: Theme
   language: string
 }
 
-const INITIAL: Preferences = { token: '', issued: '', theme: 'auto', language: '' }
+const INITIAL: Preferences = { token: '', issued: '', loggedOutAt: '', theme: 'auto', language: '' }
 
 export function getPreference<K extends keyof Preferences>(name: K): Preferences[K] {
   try {

@@ -91,8 +91,9 @@ type EndingName = keyof typeof ENDINGS
 function useEndings(text: string) {
   const found = endingsName(text)
   const last = useRef<EndingName>('LF')
-  if (found !== undefined && found !== 'mixed') last.current = found
   const [paste, setPaste] = useState<{ endings?: ReturnType<typeof endingsName> }>({})
+  // A paste may be undone.
+  if (found !== undefined && found !== 'mixed' && found !== paste.endings) last.current = found
   return {
     name: found ?? last.current,
     first: ENDINGS[last.current],

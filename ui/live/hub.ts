@@ -27,7 +27,7 @@ const TURN_MS = 1000
 /** Reconnect backoff; the last delay repeats. */
 const BACKOFF_MS = [200, 500, 1000, 2000]
 /** The agent's refusals of a page. A proxy's 403 is a lost connection. */
-const FORBIDDEN_STREAM = /^(?:Request refused|Permission denied|ACL not found)/
+const FORBIDDEN_STREAM = /^(?:rpc error making call: )*(?:Request refused|Permission denied|ACL not found)/
 /** The agent sends a keepalive every 10 seconds. A frozen agent or a lost route never closes the connection. */
 const IDLE_TIMEOUT_MS = 25_000
 

@@ -3,7 +3,6 @@ import { LogIn } from 'lucide-preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { agentOf, isForbidden, isUnknownToken, reasonOf } from '../agent.ts'
 import { Actions, Button, Dialog, Notice, TextField } from '../components/kit/index.ts'
-import { mayLeave } from '../router.ts'
 import { settings } from '../settings.ts'
 import { adopt, forgetToken, type Identity, logIn } from './identity.ts'
 import { logInWithOidc, REDIRECT_URI } from './oidc.ts'
@@ -35,7 +34,6 @@ export function LoginDialog({ datacenter, ended, onClose }: LoginDialogProps) {
     setBusy(false)
   }
   const forget = () => {
-    if (!mayLeave()) return
     forgetToken()
     onClose()
   }

@@ -89,6 +89,7 @@ export async function logOut(datacenter: string): Promise<void> {
   const secret = getPreference('token')
   const cached = known?.secret === secret ? known.identity : undefined
   forgetToken()
+  setPreference('loggedOutAt', String(Date.now()))
   const identity = cached ?? (await identify(secret, datacenter))
   if (identity.kind === 'valid' && identity.token.AuthMethod) await revoke(secret, identity.datacenter)
 }

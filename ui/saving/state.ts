@@ -12,6 +12,8 @@ export interface Shape<S, D> {
   textOf(draft: D): string
   /** Changes with every write. By default the `ModifyIndex`. */
   versionOf?(stored: S): number | string
+  /** A token that may not read the object gets an error, so a missing one has been deleted. */
+  isNeverHidden?: boolean
 }
 
 export type Failure =
@@ -107,7 +109,7 @@ function afterWithheldRead<S, D>(shape: Shape<S, D>, state: State<S, D>, stored:
   if (!isDirty(shape, state))
     return afterRead(shape, { ...initialState<S, D>(undefined), isBusy: state.isBusy }, stored)
   // ACLs hide some objects by reporting them as missing.
-  if (stored === null && state.base !== null) return { ...state, latest: null }
+  if (stored === null && state.base !== null && !shape.isNeverHidden) return { ...state, latest: null }
   return afterRead(shape, { ...state, isWithheld: false }, stored)
 }
 

@@ -3,15 +3,18 @@ import { clearOverlays } from '../components/kit/index.ts'
 import { discardPage, hasUnsaved } from '../router.ts'
 import { getPreference, onPreferenceChange } from '../session.ts'
 
-/** A page with unsaved edits outlives a login, and its editor hides what the new token may not read (saving/state.ts). */
+/** Unsaved edits outlive all but a logout, and their editor hides what the new token may not read (saving/state.ts). */
 export function forgetOnTokenChange(): void {
   let token = getPreference('token')
+  let loggedOutAt = getPreference('loggedOutAt')
   onPreferenceChange(() => {
+    if (loggedOutAt !== getPreference('loggedOutAt')) discardPage()
+    loggedOutAt = getPreference('loggedOutAt')
     const previous = token
     token = getPreference('token')
     if (token === previous || previous === '') return
     // An Undo holds the deleted values, and would write them with the new token.
     clearOverlays()
-    if (token === '' || !hasUnsaved()) discardPage()
+    if (!hasUnsaved()) discardPage()
   })
 }

@@ -50,7 +50,7 @@ suite('web UI: the editor', { skip, timeout: 300_000 }, () => {
   })
 
   test('saves pasted CRLF, converts on request, and says when it converts a paste', async () => {
-    await edit('endings', 'old\ntext')
+    await edit('endings', 'old text')
     await kv.page.keyboard.press('Control+A')
     await paste('a\r\nb\r\n')
     assert.equal(await save('endings'), 'a\r\nb\r\n')

@@ -84,8 +84,12 @@ test('the cursor stays in its line, whatever happens to the others', () => {
   )
 })
 
-test('a paste keeps its line endings, unless the text has others beside it', () => {
-  const editor = open('a\nb')
+test('a paste keeps its line endings, unless the text had others', () => {
+  const script = open('a\nb')
+  script.select(0, 3)
+  script.type('c\r\nd', { isPaste: true })
+  assert.equal(script.text(), 'c\nd')
+  const editor = open('old')
   editor.select(0, 3)
   editor.type('a\r\nb', { isPaste: true })
   editor.type('\nc')

@@ -48,7 +48,8 @@ interface EditContext {
 }
 
 /**
- * A paste keeps its endings if the text has no others. Otherwise it gets the usual one, so as not to mix them.
+ * A paste keeps its endings if the text had none. Otherwise it gets the usual one, also if it replaces all lines, since a
+ * clipboard may have changed them.
  * @param edits in ascending order, with the line numbers from before all of them
  * @returns the same object if no line break has changed
  */
@@ -60,7 +61,7 @@ export function edited(layout: Layout, edits: readonly LineEdit[], { first = '\n
     endings = endings.slice(0, line).concat(new Array(added).fill(usual), endings.slice(line + removed))
   }
   if (endings === layout.endings) return layout
-  const own = clipboard === undefined ? undefined : split(clipboard).layout
+  const own = clipboard === undefined || layout.endings.length > 0 ? undefined : split(clipboard).layout
   return own?.endings.length === endings.length ? { ...own, hasBom: layout.hasBom } : { ...layout, endings, usual }
 }
 

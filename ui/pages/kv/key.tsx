@@ -49,6 +49,7 @@ export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
     draftOf,
     textOf,
     fromText,
+    isNeverHidden: true,
     read: async () => (await kvAgent(datacenter).kv.get(name)).value,
     write: (value, base) => saveDraft(datacenter, name, value, base),
     remove: (base) => kvAgent(datacenter).kv.delete(name, { cas: base.ModifyIndex }),
