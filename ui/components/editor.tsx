@@ -42,7 +42,7 @@ export function Editor(props: EditorProps) {
     text.startsWith('\ufeff') && 'BOM',
   ]
   return (
-    <div class="editor" onPaste={readOnly ? undefined : endings.onPaste}>
+    <div class="editor" onPasteCapture={readOnly ? undefined : endings.onPaste}>
       <Field {...{ label, text, language, readOnly, onText }} isInvalid={error !== undefined} ending={endings.first} />
       <div class="editor-status">
         <p class="editor-message" aria-live="polite">
