@@ -132,7 +132,7 @@ export class Servers {
     const Requests = [{ Resource: 'operator', Segment: '', Access: 'write' }]
     try {
       const [decision] = await this.#call(leader, 'ACL.Authorize', { ...this.#credentials, Requests })
-      if (!decision?.Allow) throw new ConsulError('permission-denied')
+      if (!decision?.Allow) throw new Error('the token lacks operator:write')
     } catch (error) {
       if (!(error instanceof ConsulError && error.code === 'acl-disabled')) throw error
     }
