@@ -33,6 +33,8 @@ export const ANONYMOUS_TOKEN_ID = '00000000-0000-0000-0000-000000000002'
 /** The description of a token that `auto_config` creates, up to the node's name. */
 export const AUTO_CONFIG_TOKEN_PREFIX = 'Auto Config Token for Node '
 export const ANONYMOUS_SECRET = 'anonymous'
+/** Names of Consul's root authorizers, which cannot be used as token secrets. */
+export const ROOT_SECRETS: ReadonlySet<string> = new Set(['allow', 'deny', 'manage'])
 
 /** Whether the request has a token other than the anonymous one. */
 export function isAuthenticated(secret = ''): boolean {

@@ -8,7 +8,7 @@ import { quoteGo } from '../../../base/go/quote.ts'
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos, type WallMs } from '../../../base/text/units.ts'
 import { uuidError } from '../../../base/uuid.ts'
-import { type AclPolicy, type AclToken, ANONYMOUS_TOKEN_ID } from '../../../model/acl/acl.ts'
+import { type AclPolicy, type AclToken, ANONYMOUS_TOKEN_ID, ROOT_SECRETS } from '../../../model/acl/acl.ts'
 import { policyHash, tokenHash } from '../../../model/acl/hash.ts'
 import type { AclTokenListed, AclTokenListRequest, ExpandedToken } from '../../../model/acl/methods.ts'
 import { variableOf } from '../../../model/acl/templates.ts'
@@ -37,8 +37,6 @@ const HASH_UNITS = 32
 export const TOKEN_TTL_MIN: Nanos = 60 * NANOS_PER_SECOND
 /** Replaces the secret for callers that have `acl:read` but not `acl:write`. */
 export const HIDDEN = '<hidden>'
-/** Names of Consul's root authorizers, which cannot be used as token secrets. */
-export const ROOT_SECRETS: ReadonlySet<string> = new Set(['allow', 'deny', 'manage'])
 
 export const aclTokenMethods = {
   'ACL.BootstrapTokens': { kind: 'handler', replay: ({ command }, state) => writtenToken(state, command) },

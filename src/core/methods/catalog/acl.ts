@@ -16,6 +16,7 @@ import type { ReadTxn } from '../../store/engine/rows.ts'
 import { checkKey, fold, nodeKey, serviceKey } from '../../store/engine/tables.ts'
 import { effectiveEntry } from '../../store/mesh/config-entry.ts'
 import { refused, requirePermission } from '../errors.ts'
+import { storedNodeName } from './visibility.ts'
 
 /**
  * Authorizes a registration. One that leaves the node unchanged needs no permission for the node. The caller has
@@ -76,14 +77,6 @@ export function vetDeregistration(txn: ReadTxn, authorizer: Authorizer, body: De
 /** Requires `peering:write` for rows imported from a peer, because ACL rules can name only local nodes and services. */
 export function authorizeImported(authorizer: Authorizer, { PeerName }: Imported): void {
   if (PeerName) requirePermission(authorizer, 'peering', 'write', '')
-}
-
-/**
- * Returns the node name that ACL rules are matched against: the stored node's capitalization if the node exists,
- * otherwise `name`.
- */
-export function storedNodeName(txn: ReadTxn, name: string): string {
-  return txn.get('nodes', nodeKey(name))?.Node ?? name
 }
 
 /** Write permission on a node, as the request spells its name and as it is stored. */

@@ -1,4 +1,5 @@
 /** RPC methods for network coordinates. Source: Consul's agent/consul/coordinate_endpoint.go. */
+
 import type { Coordinate, CoordinateUpdateRequest, NodeCoordinate } from '../../../model/catalog/coordinate.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
@@ -7,8 +8,9 @@ import type { ReadTxn } from '../../store/engine/rows.ts'
 import { filterRows } from '../../store/engine/slices.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced } from '../table.ts'
-import { authorizeNode, storedNodeName } from './acl.ts'
+import { authorizeNode } from './acl.ts'
 import { limitName } from './repetition-limits.ts'
+import { storedNodeName } from './visibility.ts'
 
 export const coordinateMethods = {
   'Coordinate.ListDatacenters': { kind: 'handler' },

@@ -2,6 +2,7 @@
  * The RPC methods of drains. The leader selects and authorizes the targets. Whether a service would lose its last
  * healthy instance is decided when the command is applied, so that concurrent drains see each other.
  */
+
 import { DRAINS_MAX } from '../../../base/limits/table.ts'
 import { drain as runToEnd, SliceCounter } from '../../../base/slices.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
@@ -30,8 +31,9 @@ import { fold, nodeKey, nodePrefix, serviceKey, serviceNamePrefix } from '../../
 import { systemMetadataIndex } from '../../store/system-metadata.ts'
 import { denied, refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced } from '../table.ts'
-import { authorizeNode, authorizeStoredService, storedNodeName } from './acl.ts'
+import { authorizeNode, authorizeStoredService } from './acl.ts'
 import { limitName } from './repetition-limits.ts'
+import { storedNodeName } from './visibility.ts'
 
 const HIDDEN_REASON = "the agent's token may not read the reason"
 

@@ -15,10 +15,9 @@ import { untracked } from '../../acl/denial-tracker.ts'
 import type { MetaFilters } from '../../store/catalog/catalog-reads.ts'
 import type { Visibility } from '../../store/catalog/summaries.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { serviceNamePrefix } from '../../store/engine/tables.ts'
+import { nodeKey, serviceNamePrefix } from '../../store/engine/tables.ts'
 import { connectRows } from '../../store/mesh/connect-reads.ts'
 import { readIndex } from '../../store/read-indexes.ts'
-import { storedNodeName } from './acl.ts'
 
 /**
  * Sets `ResultsFilteredByACLs` for catalog reads that the state store has already filtered by content.
@@ -48,6 +47,14 @@ export function hasMeta({ NodeMetaFilters }: { NodeMetaFilters?: MetaFilters }):
 /** All instances of a service or, with `connect`, all that accept its mesh connections. */
 export function instanceRows(txn: ReadTxn, name: string, connect: boolean | undefined): Iterable<ServiceRow> {
   return connect ? connectRows(txn, name).rows : txn.by('services-by-name', serviceNamePrefix(name))
+}
+
+/**
+ * Returns the node name that ACL rules are matched against: the stored node's capitalization if the node exists,
+ * otherwise `name`.
+ */
+export function storedNodeName(txn: ReadTxn, name: string): string {
+  return txn.get('nodes', nodeKey(name))?.Node ?? name
 }
 
 /**

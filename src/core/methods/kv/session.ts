@@ -16,7 +16,7 @@ import { requireStoredPermission } from '../../acl/denied.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { filterRows } from '../../store/engine/slices.ts'
 import { nodeSessions, sessionGet, sessionList } from '../../store/kv/session.ts'
-import { storedNodeName } from '../catalog/acl.ts'
+import { storedNodeName } from '../catalog/visibility.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type Env, type MethodTable, sliced } from '../table.ts'
 

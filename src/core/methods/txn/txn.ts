@@ -37,11 +37,11 @@ import {
   authorizeProxyOverrides,
   authorizeStoredCheck,
   authorizeStoredService,
-  storedNodeName,
 } from '../catalog/acl.ts'
 import { authorizeService } from '../catalog/catalog.ts'
 import { importedAuthorizer } from '../catalog/imported.ts'
 import { limitCheck, limitName, NodeGrowth, TagCopies } from '../catalog/repetition-limits.ts'
+import { storedNodeName } from '../catalog/visibility.ts'
 import { refused, requirePermission, requireUpgradedServers } from '../errors.ts'
 import { contestErrors, delayMessage } from '../kv/contested-locks.ts'
 import { txnProposal, validateExpireAfter } from '../kv/expiry.ts'
