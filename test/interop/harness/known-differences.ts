@@ -220,6 +220,11 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     explicit: (request) => ({ ...request, url: request.url.replace(/(?<=[?&](?:recurse|prune)=)[^&]*/, 'true') }),
   },
   {
+    request: /^GET \/v1\//,
+    reason: 'a request of a foreign web page is refused',
+    applies: (ours) => ours.status === 403 && ours.body.includes('a page of another origin ("http://elsewhere")'),
+  },
+  {
     request: /^PUT \/v1\/catalog\/deregister/,
     reason: 'one empty ID does not select the whole node',
     applies: (ours) => ours.status === 400 && ours.body.includes('ServiceID is empty'),
