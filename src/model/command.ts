@@ -104,9 +104,10 @@ export interface Stamp {
 
 /**
  * `write` identifies the call that the command performs. Protobuf commands cannot have that either. `origin` is logged
- * only as a part of the stamp that the leader adds.
+ * only as a part of the stamp that the leader adds. `isUnvalidated` marks a query or config entry that a leader of 0.7.0
+ * or earlier has proposed (core/store/unvalidated.ts).
  */
-export type Command = CommandBody & { stamp?: Stamp; write?: LoggedWrite; origin?: Origin }
+export type Command = CommandBody & { stamp?: Stamp; write?: LoggedWrite; origin?: Origin; isUnvalidated?: true }
 
 /** It changes nothing, in any version. */
 export const EMPTY_COMMAND: Command = { type: 'Txn', body: { Datacenter: '', Token: '', Ops: null } }

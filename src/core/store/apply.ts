@@ -75,7 +75,7 @@ export function startCommand(txn: WriteTxn, index: Index, command: Command): Res
     case 'CoordinateBatchUpdate':
       return applyCoordinates(txn, index, command.body)
     case 'PreparedQuery':
-      return applyPreparedQuery(txn, index, command.body)
+      return applyPreparedQuery(txn, index, command.body, command.isUnvalidated)
     case 'Txn':
       return applyTxn(txn, index, command.body)
     case 'Autopilot':
@@ -111,7 +111,7 @@ export function startCommand(txn: WriteTxn, index: Index, command: Command): Res
     case 'ConnectCALeaf':
       return applyConnectCALeaf(index, command.body)
     case 'ConfigEntry':
-      return applyEntryInSlices(txn, index, command.body)
+      return applyEntryInSlices(txn, index, command.body, command.isUnvalidated)
     case 'FederationState':
       return applyFederationState(txn, index, command.body)
     case 'SystemMetadata': {

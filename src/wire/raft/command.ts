@@ -118,6 +118,10 @@ export function isKnownCommand(type: number): boolean {
   return TYPES.has(type)
 }
 
+/** This byte follows the identity in commands of these types, except in those of 0.7.0 and earlier. */
+const VALIDATED = 0xc3
+const VALIDATED_TYPES: ReadonlySet<NumberedType> = new Set(['ConfigEntry', 'PreparedQuery'] as const)
+
 /** Maximum size of one command: half the size limit of a Raft request. */
 const COMMAND_BYTES_MAX = 128 << 20
 
@@ -141,7 +145,10 @@ export function encodeCommand(command: Command | OpaqueCommand): Uint8Array {
     const codec = BODIES[command.type] as Codec<unknown>
     codec.write(writer, command.body)
     if (command.stamp !== undefined) writeStamp(writer, command.stamp)
-    if (command.write !== undefined) writeLoggedWrite(writer, command.write)
+    if (command.write !== undefined) {
+      writeLoggedWrite(writer, command.write)
+      if (VALIDATED_TYPES.has(command.type) && !command.isUnvalidated) writer.byte(VALIDATED)
+    }
   }
   return writer.takeRetained()
 }
@@ -183,6 +190,8 @@ function withTrailers(type: NumberedType, body: unknown, data: Uint8Array, reade
   const stamp = readStamp(data, reader)
   const write = readLoggedWrite(reader)
   if (stamp !== undefined) command.stamp = stamp
-  if (write !== undefined) command.write = write
+  if (write === undefined) return command
+  command.write = write
+  if (VALIDATED_TYPES.has(type) && data[reader.at] !== VALIDATED) command.isUnvalidated = true
   return command
 }

@@ -20,16 +20,22 @@ import { setTableIndex } from '../engine/table-indexes.ts'
 import { fold, queryKey, queryNamePrefix, sessionKey, sessionPrefix } from '../engine/tables.ts'
 import { ROW_WRITE } from '../engine/write-costs.ts'
 import { sessionIdError } from '../kv/kv.ts'
+import { compileUnvalidatedTemplate } from '../unvalidated.ts'
 import { compileTemplate, isTemplate, renderTemplate } from './query-template.ts'
 
 const INDEX_KEY = 'prepared-queries'
 const UUID = /^[\da-f]{8}-[\da-f]{4}-[\da-f]{4}-[\da-f]{4}-[\da-f]{12}$/i
 
-export function applyPreparedQuery(txn: WriteTxn, index: Index, { Op, Query }: PreparedQueryRequest): Result {
+export function applyPreparedQuery(
+  txn: WriteTxn,
+  index: Index,
+  { Op, Query }: PreparedQueryRequest,
+  isUnvalidated = false,
+): Result {
   switch (Op) {
     case 'create':
     case 'update': {
-      const error = Query === null ? 'Missing Query ID' : setQuery(txn, index, Query)
+      const error = Query === null ? 'Missing Query ID' : setQuery(txn, index, Query, isUnvalidated)
       return error === undefined ? { kind: 'done' } : { kind: 'failed', message: error }
     }
     case 'delete': {
@@ -46,7 +52,7 @@ export function applyPreparedQuery(txn: WriteTxn, index: Index, { Op, Query }: P
 }
 
 /** @returns an error message, or undefined on success */
-function setQuery(txn: WriteTxn, index: Index, query: PreparedQuery): string | undefined {
+function setQuery(txn: WriteTxn, index: Index, query: PreparedQuery, isUnvalidated: boolean): string | undefined {
   if (query.ID === '') return 'Missing Query ID'
   const malformed = sessionIdError(query.ID)
   if (malformed !== undefined) return `failed prepared query lookup: ${malformed}`
@@ -66,7 +72,7 @@ function setQuery(txn: WriteTxn, index: Index, query: PreparedQuery): string | u
     }
   }
   if (isTemplate(query)) {
-    const compiled = compileTemplate(query)
+    const compiled = isUnvalidated ? compileUnvalidatedTemplate(query) : compileTemplate(query)
     if (typeof compiled === 'string') return `failed compiling template: ${compiled}`
   }
   txn.put('prepared-queries', { ...query, CreateIndex: existing?.CreateIndex ?? index, ModifyIndex: index })

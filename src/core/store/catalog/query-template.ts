@@ -177,7 +177,7 @@ function render(compiled: Compiled, name: string, source: QuerySource, limited: 
 /**
  * Returns a copy with every string mapped, except the keys of maps. Fields are visited in the order of Consul's struct.
  */
-function mapStrings(service: ServiceQuery, transform: (path: string, text: string) => string): ServiceQuery {
+export function mapStrings(service: ServiceQuery, transform: (path: string, text: string) => string): ServiceQuery {
   const list = (path: string, texts: string[] | null) =>
     texts?.map((text, i) => transform(`${path}[${i}]`, text)) ?? null
   const map = (path: string, texts: Record<string, string> | null) =>

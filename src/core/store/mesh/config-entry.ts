@@ -9,6 +9,7 @@ import { globalProtocol, validateGlobalProtocol } from '../../discovery-chain/di
 import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { raiseTableIndex, setTableIndex } from '../engine/table-indexes.ts'
 import { configKey, configPrefix } from '../engine/tables.ts'
+import { checkUnvalidatedEntry } from '../unvalidated.ts'
 import { checkGraphInSlices } from './config-graph.ts'
 import { reindexEntry } from './config-index.ts'
 import { deleteGateway, updateDestination, updateGateway } from './gateway-services.ts'
@@ -17,16 +18,22 @@ import { assignToEntry, freeVirtualIp, namesService } from './virtual-ip.ts'
 
 export const CONFIG_INDEX_KEY = 'config-entries'
 
-export function* applyEntryInSlices(txn: WriteTxn, index: Index, { Op, Entry }: ConfigEntryRequest): Slices<Result> {
+export function* applyEntryInSlices(
+  txn: WriteTxn,
+  index: Index,
+  { Op, Entry }: ConfigEntryRequest,
+  isUnvalidated = false,
+): Slices<Result> {
   const before = txn.get('config-entries', configKey(Entry.Kind, Entry.Name))
   const isExpected = (before?.ModifyIndex ?? 0) === Entry.ModifyIndex
   switch (Op) {
     case 'upsert':
-      yield* upsertEntry(txn, index, Entry)
+      yield* upsertEntry(txn, index, Entry, { isUnvalidated })
       return { kind: 'bool', value: true }
     case 'upsert-cas':
     case 'upsert-with-status-cas':
-      if (isExpected) yield* upsertEntry(txn, index, Entry, Op === 'upsert-with-status-cas')
+      if (isExpected)
+        yield* upsertEntry(txn, index, Entry, { withStatus: Op === 'upsert-with-status-cas', isUnvalidated })
       return { kind: 'bool', value: isExpected }
     case 'delete':
       yield* deleteEntry(txn, index, Entry)
@@ -44,7 +51,12 @@ export function* applyEntryInSlices(txn: WriteTxn, index: Index, { Op, Entry }: 
  * @param withStatus also writes the entry's `Status`, which only the leader's controller does
  * @throws ConsulError refused
  */
-export function* upsertEntry(txn: WriteTxn, index: Index, requested: ConfigEntry, withStatus = false): Slices<void> {
+export function* upsertEntry(
+  txn: WriteTxn,
+  index: Index,
+  requested: ConfigEntry,
+  { withStatus = false, isUnvalidated = false } = {},
+): Slices<void> {
   const before = txn.get('config-entries', configKey(requested.Kind, requested.Name))
   let entry: ConfigEntry = { ...requested, CreateIndex: before?.CreateIndex ?? index, ModifyIndex: index }
   if ('Status' in entry && !withStatus) {
@@ -56,7 +68,8 @@ export function* upsertEntry(txn: WriteTxn, index: Index, requested: ConfigEntry
   // Consul's table rejects an empty name with this message.
   if (entry.Name === '') throw new ConsulError('refused', 'failed inserting config entry: object missing primary index')
   if (isKnown(entry)) yield* checkGraphInSlices(txn, { kind: entry.Kind, name: entry.Name, next: entry })
-  if (entry.Kind === 'proxy-defaults') validateGlobalProtocol(entry)
+  if (isUnvalidated) yield* checkUnvalidatedEntry(txn, entry)
+  else if (entry.Kind === 'proxy-defaults') validateGlobalProtocol(entry)
   // Every server derives `Protocol` from `Config` when storing. The validation above uses the value as submitted.
   if (entry.Kind === 'proxy-defaults') entry = { ...entry, Protocol: globalProtocol(entry) }
   yield* putInSlices(txn, index, entry)
