@@ -16,6 +16,13 @@ const LATER_BLOCKS = ['identity', 'identity_prefix']
 const COMMENT = '//'
 const SHOWN_CHARS_MAX = 100
 
+interface Rule {
+  resource: string
+  prefix: boolean
+  name: string
+  level: string
+}
+
 /** @returns what is wrong with the first such part, and how to correct it */
 export function* ignoredPart(rules: HclObject, slice: SliceCounter): Slices<string | undefined> {
   for (const word of Object.keys(rules)) {
@@ -37,13 +44,36 @@ export function* ignoredPart(rules: HclObject, slice: SliceCounter): Slices<stri
  * Finds a rule such as `key "" { policy = "deny" }`, which denied all keys before Consul 1.4. Under default deny it is
  * merely redundant, and old tools still write it.
  */
-export function emptyNameDenial(
-  rules: readonly { resource: string; prefix: boolean; name: string; level: string }[],
-): string | undefined {
+export function emptyNameDenial(rules: readonly Rule[]): string | undefined {
   const unnamed = rules.filter(({ name, resource }) => name === '' && resource !== 'intention')
   const covered = new Set(unnamed.flatMap(({ prefix, resource }) => (prefix ? resource : [])))
   const denial = unnamed.find(({ level, resource }) => level === 'deny' && !covered.has(resource))
   return denial && emptyNameText(denial)
+}
+
+/**
+ * Finds a `deny` whose name is written as a folder, a pattern or a path. Names match literally, so it would protect
+ * nothing. It is accepted beside the rule that it stands for.
+ */
+export function literalDenial(rules: readonly Rule[]): string | undefined {
+  const written = ({ resource, prefix, name }: Rule) => `${resource}${prefix ? '_prefix' : ''} ${quoteGo(name)}`
+  const suspects = rules.filter((rule) => rule.level === 'deny' && rule.resource !== 'intention' && intended(rule))
+  if (suspects.length === 0) return undefined
+  const all = new Set(rules.map(written))
+  const denial = suspects.find((rule) => !all.has(written(intended(rule)!)))
+  if (denial === undefined) return undefined
+  const shorter = (rule: Rule) => written({ ...rule, name: rule.name.slice(0, SHOWN_CHARS_MAX) })
+  return `${shorter(denial)} matches that name literally, and would deny nothing else; write ${shorter(intended(denial)!)} instead, or as well`
+}
+
+/** @returns undefined if the rule means what it seems to */
+function intended(rule: Rule): Rule | undefined {
+  const isKey = rule.resource === 'key'
+  const isPattern = rule.name.endsWith('*')
+  const isPath = isKey && rule.name.startsWith('/')
+  const name = rule.name.slice(isPath ? 1 : 0, isPattern ? -1 : undefined)
+  const prefix = rule.prefix || isPattern || (isKey && rule.name.endsWith('/'))
+  return name === rule.name && prefix === rule.prefix ? undefined : { ...rule, name, prefix }
 }
 
 function* ignoredField(block: string, labelled: HclValue, slice: SliceCounter): Slices<string | undefined> {

@@ -165,6 +165,13 @@ suite('parts of new rules that would be ignored', () => {
       ['key "a" { policy = "write" sentinel { code = "x" } }', /unknown field "sentinel"/],
       ['key_prefix "" { policy = "read"\n key_prefix "a" { policy = "deny" } }', /unknown field "key_prefix"/],
       ['key_prefix { policy = "deny" }', /key_prefix has no name/],
+      [
+        'key "secret/" { policy = "deny" }',
+        /key "secret\/" matches that name literally.* key_prefix "secret\/" instead/,
+      ],
+      ['key_prefix "secret/*" { policy = "deny" }', /write key_prefix "secret\/" instead/],
+      ['key "/secret" { policy = "deny" }', /write key "secret" instead/],
+      ['service "vault-*" { policy = "deny" }', /write service_prefix "vault-" instead/],
       ['namespace "default" { key "namespace" { policy = "deny" } }', /a "deny" within namespace /],
       ['partition_prefix "" { namespace_prefix "d" { acl = "DENY" } }', /a "deny" within partition_prefix /],
     ] as const) {
@@ -186,6 +193,8 @@ suite('parts of new rules that would be ignored', () => {
       'Service "key_prefx" { POLICY = "read", Intentions = "deny" }',
       'key { "a" { policy = "read" } }\nnode = { a = { policy = "read" } }',
       'service "a" { policy = "write" intention = "read" }',
+      'key "a/" { policy = "deny" }\nkey_prefix "a/" { policy = "read" }',
+      'key "a/" { policy = "write" }\nservice "*" { policy = "read" intentions = "deny" }',
       '{"//": "a", "key": {"a": {"//": "c", "policy": "read"}}}',
       'identity_prefix "" { policy = "write" intentions = "write" }',
       'partition "default" { mesh = "write" namespace_prefix "" { policy = "write" key "deny" { policy = "read" } } }',

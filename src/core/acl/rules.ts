@@ -19,7 +19,7 @@ import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
 import { NAMED, UNNAMED } from '../../model/acl/rule-words.ts'
 import { type ConsulError, refused } from '../../model/errors.ts'
 import type { Resource } from './authorizer.ts'
-import { emptyNameDenial, ignoredPart } from './ignored-rules.ts'
+import { emptyNameDenial, ignoredPart, literalDenial } from './ignored-rules.ts'
 
 export const LEVELS = ['read', 'list', 'write', 'deny'] as const
 export type Level = (typeof LEVELS)[number]
@@ -109,7 +109,10 @@ export function* validateNewRules(text: string, allowsByDefault = false): Slices
   }
   const parsed = yield* parseText(text, slice, refuse, SPELLINGS_MAX)
   const rules = yield* rulesIn(parsed, slice)
-  const ignored = (yield* ignoredPart(parsed, slice)) ?? (allowsByDefault ? emptyNameDenial(rules) : undefined)
+  const ignored =
+    (yield* ignoredPart(parsed, slice)) ??
+    literalDenial(rules) ??
+    (allowsByDefault ? emptyNameDenial(rules) : undefined)
   if (ignored !== undefined) throw refused(`Failed to parse ACL rules: ${ignored}`)
 }
 
