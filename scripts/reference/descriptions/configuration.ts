@@ -57,7 +57,7 @@ export const BLOCK_KEYS: Readonly<Record<string, Descriptions>> = {
     min_healthy_percent: 'Percentage of its own instances that must also be healthy; 0 by default.',
     weighted: 'Orders addresses and the results of prepared queries by a random draw with their `Weights`.',
     fail_open: 'Returns unhealthy instances if there is no healthy one.',
-    strict_tags: 'Tags, such as `primary`, whose lookups never fail open.',
+    strict_tags: 'Tags whose lookups never fail open, besides `primary`, `master`, `leader` and `active`.',
   },
   'proconsul.snapshot_agent.aws_storage': S3,
   'proconsul.snapshot_agent.backup_destinations': {

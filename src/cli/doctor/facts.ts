@@ -183,8 +183,6 @@ export interface Facts {
   upstreams?: Upstream[]
   /** The intentions whose source is not a peer's, if there are any, and the names in the catalog. */
   intentions?: { pairs: { source: string; destination: string }[]; services: string[] }
-  /** The tags of each service in the catalog, if an agent lets some service fail open. */
-  serviceTags?: Record<string, string[] | null>
   /** The reads that have failed for another reason than a permission or the agent's version. */
   failedReads?: Unchecked[]
   /** What the troubleshooting guide says about messages, each with its section. */

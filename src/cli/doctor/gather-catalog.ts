@@ -1,17 +1,9 @@
 /** Reads an agent's services and checks, and what the catalog and its history say about them and about the nodes. */
 import type { Consul, NodeService, ReadOptions } from '../../api/index.ts'
 import { SERF_HEALTH } from '../../model/catalog/health.ts'
-import { failsOpen } from '../../model/catalog/selection.ts'
 import { TOP_LIMIT_MAX } from '../../model/cluster/top.ts'
 import { marksOf } from '../containers/core/marks.ts'
-import {
-  type AgentSelf,
-  type Examined,
-  type Facts,
-  RECENT_MINUTES,
-  type Registrations,
-  type Upstream,
-} from './facts.ts'
+import { type AgentSelf, type Facts, RECENT_MINUTES, type Registrations, type Upstream } from './facts.ts'
 import type { Reads } from './status/read.ts'
 
 const PERMISSION = 'node:read and service:read'
@@ -88,16 +80,6 @@ export async function readEvents(
   if (!events?.some(({ Type }) => Type === 'instance-deregistered')) return { events }
   const names = await reads.attempt('the names of services', PERMISSION, consul.catalog.services(options))
   return { events, serviceNames: names && Object.keys(names.value) }
-}
-
-export async function readServiceTags(
-  { catalog }: Consul,
-  agents: readonly Examined[],
-  reads: Reads,
-  options: ReadOptions,
-): Promise<Pick<Facts, 'serviceTags'>> {
-  if (!agents.some(({ report }) => report?.InstanceSelection?.some((policy) => failsOpen(policy)))) return {}
-  return { serviceTags: (await reads.attempt('the tags of services', PERMISSION, catalog.services(options)))?.value }
 }
 
 export async function readIntentions(

@@ -16,7 +16,6 @@ import {
   readEvents,
   readIntentions,
   readRegistered,
-  readServiceTags,
   readUpstreams,
 } from './gather-catalog.ts'
 import { isDenial, isTimeout, Reads, readFailing } from './status/read.ts'
@@ -85,7 +84,7 @@ export async function gatherFacts(
   const registered = readRegistered(consul, reads, options)
   const diagnostics = { signal: clock.timeout(DIAGNOSTICS_MS) }
   const examined = self && examineAgents(consul, self, reads, diagnostics)
-  const [agents, members, ofServers, ofLeader, catalog, events, intentions, upstreams, tags] = await Promise.all([
+  const [agents, members, ofServers, ofLeader, catalog, events, intentions, upstreams] = await Promise.all([
     examined,
     reads.attempt('the members', 'node:read', agent.members(options)),
     leaderError === undefined && {
@@ -98,9 +97,6 @@ export async function gatherFacts(
     leader ? readEvents(consul, reads, options) : {},
     leader ? readIntentions(consul, reads, options) : {},
     leader ? registered.then((found) => readUpstreams(consul, found?.services ?? [], reads, options)) : {},
-    leader
-      ? examined?.then(({ agents = [] }) => readServiceTags(consul, agents, reads, { ...options, ...diagnostics }))
-      : {},
   ])
   if (!leader)
     reads.skipped("the servers' health, backups, policies, peerings and services", 'there is no leader to ask')
@@ -119,7 +115,6 @@ export async function gatherFacts(
     ...events,
     ...intentions,
     ...upstreams,
-    ...tags,
   }
 }
 

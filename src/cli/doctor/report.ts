@@ -47,7 +47,7 @@ export function formatReport({ Findings, Advice, Unchecked }: Report, paint: Pai
     ? ONLY_ERRORS
     : `${problems}${Unchecked.length > 0 ? ' in what could be checked' : ''}.`
   const hasOnlyRisks =
-    Findings.length > 0 && Findings.every(({ Check }) => ['insecure', 'fail-open', 'server-count'].includes(Check))
+    Findings.length > 0 && Findings.every(({ Check }) => ['insecure', 'server-count'].includes(Check))
   return [...(hasOnlyRisks ? [ONLY_RISKS] : []), ...blocks, ...formatUnchecked(Unchecked), conclusion].join('\n\n')
 }
 

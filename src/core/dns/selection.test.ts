@@ -215,19 +215,19 @@ suite('failing open', () => {
   })
 
   suite('with strict tags', () => {
-    const STRICT: Policy = { FailOpenExcept: ['primary'] }
-    const roles = (primary: string): Instance[] => [
-      { Tags: ['Primary', 'blue'], status: primary },
-      { Tags: ['Primary'], status: 'critical' },
+    const STRICT: Policy = { FailOpenExcept: ['writer'] }
+    const roles = (status: string): Instance[] => [
+      { Tags: ['Writer', 'blue'], status },
+      { Tags: ['Writer'], status: 'critical' },
       { Tags: ['replica'], status: 'critical', ...weights(7) },
     ]
 
     test('leaves out only the lookups by such a tag, in any form and case', () => {
       const [down, up] = [catalog(roles('critical')), catalog(roles('passing'))]
       for (const [name, type] of [
-        ['primary.web.service', TYPE.A],
-        ['PRIMARY.web.service.dc1', TYPE.SRV],
-        ['_web._primary.service', TYPE.SRV],
+        ['writer.web.service', TYPE.A],
+        ['WRITER.web.service.dc1', TYPE.SRV],
+        ['_web._writer.service', TYPE.SRV],
       ] as const) {
         assert.equal(rcodeOf(lookUp(down, zoneOf(STRICT), name, type).flags), RCODE.nameError, name)
         assert.deepEqual(setOf(lookUp(down, zoneOf(OPEN), name, type)), [0, 1], name)
@@ -239,10 +239,17 @@ suite('failing open', () => {
       assert.equal(record?.type === 'SRV' && record.weight, 7)
     })
 
+    test('always leaves out the common roles', () => {
+      const down = catalog([{ Tags: ['Primary', 'active'], status: 'critical' }], { Tags: ['primary'] })
+      for (const policy of [OPEN, STRICT])
+        for (const name of ['primary.web.service', 'ACTIVE.web.service', 'q.query'])
+          assert.deepEqual(setOf(lookUp(down, zoneOf(policy), name)), [], name)
+    })
+
     test('leaves out the prepared queries that require or exclude one', () => {
       const found = (...Tags: string[]) =>
         setOf(lookUp(catalog(roles('critical'), { Tags }), zoneOf(STRICT), 'q.query'))
-      assert.deepEqual([found('PRIMARY'), found('blue', 'primary'), found('!primary')], [[], [], []])
+      assert.deepEqual([found('WRITER'), found('blue', 'writer'), found('!writer')], [[], [], []])
       assert.deepEqual([found('blue'), found('!blue')], [[0], [1, 2]])
     })
 
@@ -252,7 +259,7 @@ suite('failing open', () => {
       const Service = { ...NO_QUERY.Service, Service: 'web', Tags: [`\${name.suffix}`] }
       cluster.call('PreparedQuery.Apply', { Op: 'create', Query: { ...NO_QUERY, Name: 'web-', Template, Service } })
       const found = (name: string) => setOf(lookUp(cluster, zoneOf(STRICT), name))
-      assert.deepEqual([found('web-primary.query'), found('web-blue.query')], [[], [0]])
+      assert.deepEqual([found('web-writer.query'), found('web-blue.query')], [[], [0]])
     })
   })
 

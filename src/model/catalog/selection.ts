@@ -7,6 +7,7 @@ import { fold } from '../../base/text/text.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from './health.ts'
 import type { CheckServiceNode } from './health-methods.ts'
 import type { Locality } from './node.ts'
+import { isCommonRole } from './roles.ts'
 
 /** Each execution of a prepared query carries all policies, since only the servers know the query's service. */
 export const POLICIES_MAX = 100
@@ -68,10 +69,10 @@ export function entryFor<Entry extends ForServices>(entries: readonly Entry[], s
 
 /** @param tags those that the lookup requires or excludes */
 export function failsOpen(policy: SelectionPolicy | undefined, tags: readonly string[] = []): boolean {
-  if (!policy?.FailOpenExcept) return policy?.FailOpen === true
+  if (!(policy?.FailOpen || policy?.FailOpenExcept)) return false
   if (tags.length === 0) return true
   const strict = new Set(policy.FailOpenExcept)
-  return !tags.some((tag) => strict.has(fold(tag)))
+  return !tags.some((tag) => isCommonRole(tag) || strict.has(fold(tag)))
 }
 
 export function isHealthy(instance: CheckServiceNode, rule: HealthRule): boolean {

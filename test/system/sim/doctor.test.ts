@@ -68,13 +68,6 @@ class Site {
 const NOTHING = /^$/
 
 const TROUBLES: Record<string, (site: Site) => Promise<void>> = {
-  async 'the tag of a role that can fail open'(site) {
-    const selecting = (db: object) => ({ proconsul: { instance_selection: { db: { fail_open: true, ...db } } } })
-    await site.start('c1', selecting({}))
-    await site.put('c1', 'agent/service/register', { Name: 'db', Tags: ['primary'] })
-    await site.expect(10, 'c1', /^fail-open: primary\.db can fail open.* Add "primary" to strict_tags/)
-    await site.start('c1', selecting({ strict_tags: ['primary'] }))
-  },
   async 'a WAN address that leads nowhere'(site) {
     await site.start('s1', { advertise_addr_wan: '198.51.100.77' })
     const remote = { datacenter: 'dc2', bootstrap_expect: 1, retry_join: [], retry_join_wan: [addressOf('s2')] }

@@ -256,16 +256,6 @@ test('a state that was set aside is named by its file, and one that cannot be is
   assert.deepEqual([failed?.Severity, saved?.Severity, saved?.Evidence], ['critical', 'warning', SetAside])
 })
 
-test('the tag of a role is reported for the agents on which it can fail open', () => {
-  const serviceTags = { db: ['Primary', 'replica'], vault: ['active'], web: ['blue'], cache: ['master'], bare: null }
-  const open = [{ Service: 'cache' }, { Service: '*', FailOpen: true }]
-  const strict = [{ Service: 'cache' }, { Service: '*', FailOpenExcept: ['primary'] }]
-  const agents = [server('s1', { InstanceSelection: open }), server('s2', { InstanceSelection: strict }), server('s3')]
-  const [finding, ...others] = findings({ agents, serviceTags }).filter(({ Check }) => Check === 'fail-open')
-  assert.deepEqual(finding?.Evidence, ['primary.db can fail open on s1', 'active.vault can fail open on s1 and s2'])
-  assert.deepEqual([finding.Severity, others], ['warning', []])
-})
-
 test('an agent that is its own recursor', () => {
   const loops = (listener: string, recursor: string) => {
     const DebugConfig = { DNSAddrs: [`udp://${listener}`], DNSRecursors: [recursor], AdvertiseAddrLAN: '10.0.0.1' }

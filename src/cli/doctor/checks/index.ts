@@ -125,12 +125,7 @@ const CHECKS: readonly Check[] = [
 ]
 
 /** What they find may do harm one day, but is not the cause of a present malfunction. */
-const RISKS: readonly Check[] = [
-  security.privilegedDefaultToken,
-  security.insecureSettings,
-  services.rolesThatFailOpen,
-  servers.serverCount,
-]
+const RISKS: readonly Check[] = [security.privilegedDefaultToken, security.insecureSettings, servers.serverCount]
 
 const SEVERITIES: readonly Severity[] = ['critical', 'warning', 'info']
 

@@ -3,10 +3,8 @@
 import { availabilityOfService } from '../../../api/overview/availability.ts'
 import type { FailingCheck } from '../../../api/overview/failures.ts'
 import { SERF_HEALTH } from '../../../model/catalog/health.ts'
-import { isCommonRole } from '../../../model/catalog/roles.ts'
-import { failsOpen, policyFor } from '../../../model/catalog/selection.ts'
 import { causeOf, summarize } from '../check-causes.ts'
-import { type Check, type Diagnosis, reportsOf } from '../facts.ts'
+import type { Check, Diagnosis } from '../facts.ts'
 import { shell } from '../finding.ts'
 import { firstLines, listOf } from '../wording.ts'
 import { checkKey } from './denials.ts'
@@ -108,28 +106,6 @@ export const upstreams: Check = function* ({ upstreams = [], failing }) {
       const Remedy = 'Correct destination_name, or register that service with a sidecar_service.'
       yield { ...base, Summary: `${subject}, because no service of that name is in the mesh.`, Remedy }
     }
-  }
-}
-
-export const rolesThatFailOpen: Check = function* (facts) {
-  const agents = reportsOf(facts)
-  const found = Object.entries(facts.serviceTags ?? {}).flatMap(([service, tags]) =>
-    [...new Set(tags?.map((tag) => tag.toLowerCase()))].filter(isCommonRole).flatMap((tag) => {
-      const open = agents.filter(({ report: { InstanceSelection: Policies = null } }) =>
-        failsOpen(policyFor({ Policies }, service), [tag]),
-      )
-      return open.length === 0 ? [] : { tag, name: `${tag}.${service}`, on: open.map(({ name }) => name) }
-    }),
-  )
-  if (found.length === 0) return
-  const tags = [...new Set(found.map(({ tag }) => `"${tag}"`))].join(', ')
-  yield {
-    Severity: 'warning',
-    Check: 'fail-open',
-    Summary: `${listOf(found.map(({ name }) => name))} can fail open, and then name instances that do not have that role.`,
-    Evidence: firstLines(found.map(({ name, on }) => `${name} can fail open on ${listOf(on)}`)),
-    Remedy: `Add ${tags} to strict_tags in that service's entry of proconsul.instance_selection, on every agent that has fail_open, and run "consul reload" there.`,
-    Manual: 'reference/dns.md#failing-open',
   }
 }
 
