@@ -83,6 +83,8 @@ export const FEATURES = {
   'unsynced-reports': { title: 'unsynced reports', level: 12 },
   /** Consul 1.16 has them. A server without them rejects the log entry that the others apply. */
   'template-conditions': { title: 'conditions in query templates', consul: [1, 9], level: 14 },
+  /** Never refused: a new drain replaces all with its author and token instead (core/store/catalog/drains.ts). */
+  'separate-drains': { title: 'drains that differ only in their reason', level: 14 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

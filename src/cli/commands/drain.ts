@@ -105,13 +105,14 @@ const STOPS_AT_ONCE = 32
 
 const stop = command({
   usage: 'consul drain stop [options] [DRAIN_ID...]',
-  about: `Stops the drains with these IDs, or those that the options select, including drains that other users started. The health checks then decide again. A unique prefix of an ID is accepted.
+  about: `Stops the drains with these IDs, or one drain of each instance or node that the options select: your newest, or else the newest. The health checks decide again once a target has no drain left. A unique prefix of an ID is accepted.
 
     $ consul drain stop 5f0c1a9e
     $ consul drain stop -service=web -node=app-1
     $ consul drain stop -node=app-1`,
   flags: [
     ...HTTP_FLAGS,
+    boolFlag('all', 'Stop all drains of the selected instances or node, whoever started them.'),
     stringFlag('id', 'Select the drains of the instances with this service ID. Requires -service or -node.'),
     stringFlag('node', 'Select the drains of the instances on this node or, without -service and -id, of the node.'),
     stringFlag('service', 'Select the drains of the instances of this service.'),
@@ -124,12 +125,24 @@ const stop = command({
       return fail(io, 'Must specify either drain IDs, or -service or -node')
     return withAgent(io, flags, 'Error stopping the drain', async (consul) => {
       const { value: all } = await consul.drains.list()
-      const ids = hasSelection ? all.filter(selectedBy(flags)).map(({ ID }) => ID) : args.map((id) => fullId(id, all))
+      const selected = all.filter(selectedBy(flags))
+      const stopped = flags.all ? selected : onePerTarget(selected, accountName(io))
+      const ids = hasSelection ? stopped.map(({ ID }) => ID) : args.map((id) => fullId(id, all))
       if (ids.length === 0) return fail(io, NO_DRAIN)
       return stopAll(io, consul, ids, all)
     })
   },
 })
+
+/** The end of a deployment must not end the drain that somebody else has started for a bad disk. */
+function onePerTarget(drains: readonly Drain[], author: string): Drain[] {
+  const isOwn = ({ Author }: Drain) => Number(Author === author)
+  const ranked = drains.toSorted((a, b) => isOwn(a) - isOwn(b) || Date.parse(a.StartedAt) - Date.parse(b.StartedAt))
+  const best = new Set(
+    new Map(ranked.map((each) => [keyOf(each.Node, each.ServiceName, each.ServiceID), each])).values(),
+  )
+  return drains.filter((each) => best.has(each))
+}
 
 async function stopAll(io: Io, { drains }: Consul, ids: readonly string[], all: readonly Drain[]): Promise<number> {
   let code = 0
@@ -150,11 +163,11 @@ async function stopAll(io: Io, { drains }: Consul, ids: readonly string[], all: 
   return code
 }
 
+const keyOf = (...names: string[]) => JSON.stringify(names.map((name) => name.toLowerCase()))
 const same = (a: string, b: string) => a.toLowerCase() === b.toLowerCase()
 
 /** Two drains on a node overlap if they have the same instance, or if either is that of the whole node. */
 function overlapsAny(drains: readonly Drain[]): (other: Drain) => boolean {
-  const keyOf = (...names: string[]) => JSON.stringify(names.map((name) => name.toLowerCase()))
   const nodes = new Set(drains.map(({ Node }) => keyOf(Node)))
   const targets = new Set(drains.map(({ Node, ServiceID }) => keyOf(Node, ServiceID)))
   return ({ Node, ServiceID }) =>

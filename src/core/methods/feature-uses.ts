@@ -171,5 +171,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'renewal-batches': {},
   'unsynced-reports': {},
   'template-conditions': { 'prepared-queries': queryUse },
+  'separate-drains': {},
   'acl-cas': {},
 }

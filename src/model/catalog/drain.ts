@@ -48,6 +48,8 @@ export interface DrainCommand {
   Start: StoredDrain[]
   /** Starts them even if a service loses its last healthy instance. */
   Force: boolean
+  /** A drain replaces only one that it renews. Otherwise it replaces any with its author and token, as in 0.7.0. */
+  KeepsOthers?: boolean
   Stop: StoredDrain[]
 }
 

@@ -58,6 +58,17 @@ test('a drain is offered, started, explained and stopped', async () => {
   assert.match(await cli(`drain stop ${id}`), /^1 No drain has the ID/)
 })
 
+test("a stop by selection leaves other people's drains", async () => {
+  const WEB = '-service=web -node=a'
+  for (const terms of ['-reason=disk', '-reason=deployment', '-reason=test -author=ann', '-reason=x -author=bob'])
+    await cli(`drain start ${WEB} ${terms}`)
+  const left = async () => (await consul.drains.list()).value.map(({ Reason }) => Reason).sort()
+  assert.match(await cli(`drain stop ${WEB}`), /^0 Stopped drain \S+ of web on a\nWarning: .*still drained/)
+  assert.deepEqual(await left(), ['disk', 'test', 'x'])
+  await cli(`drain stop ${WEB} -all`)
+  assert.deepEqual(await left(), [])
+})
+
 test('a selection that is empty, misspelled or matches nothing drains nothing', async () => {
   assert.match(await cli('drain start -node=a -service= -reason=x'), /^1 -service needs a value/)
   assert.match(await cli('drain start -service=wbe -reason=x'), /^1 .*No instance or node in the catalog matches/)

@@ -43,6 +43,7 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'renewal-batches': NEGOTIATED,
   'unsynced-reports': NEGOTIATED,
   'template-conditions': { stored: 'this Consul may be unable to load them, so delete them' },
+  'separate-drains': NEGOTIATED,
   'acl-cas': IN_REQUESTS,
 }
 

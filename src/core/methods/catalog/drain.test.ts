@@ -181,16 +181,17 @@ suite('a drain', () => {
     assert.equal(cluster.call('Session.List', {}).Sessions!.length, 2)
   })
 
-  test("replaces that of the same author, and leaves another's", () => {
+  test('replaces only one with its author and reason, and shortens none without an author', () => {
     const { start, list } = setup()
-    start({ ...WEB_A, Author: 'ann' })
-    for (const Reason of ['first', 'second']) start({ ...WEB_A, Author: 'bob', Reason })
-    assert.deepEqual(
-      list()
-        .map(({ Reason }) => Reason)
-        .sort(),
-      ['bad disk', 'second'],
-    )
+    const HOUR = 3600e9
+    for (const Author of ['ann', 'root', '']) start({ ...WEB_A, Author })
+    start({ ...WEB_A, Author: 'ann', Duration: HOUR })
+    start({ ...WEB_A, Author: 'root', Reason: 'deployment' })
+    start({ ...WEB_A, Duration: HOUR })
+    start({ ...WEB_A, Duration: 2 * HOUR })
+    const shown = list().map(({ Author, Reason, EndsAt }) => `${Author}: ${Reason}${EndsAt ? ', ends' : ''}`)
+    const expected = [': bad disk', ': bad disk, ends', 'ann: bad disk, ends', 'root: bad disk', 'root: deployment']
+    assert.deepEqual(shown.sort(), expected)
   })
 
   test('on the shared node survives a registration that replaces the checks', () => {

@@ -50,7 +50,8 @@ export const drainMethods = {
       const targets = selectTargets(txn, args, authorizer)
       const Start = targets.map((target) => ({ ID: args.DryRun ? '' : env.uuid(), ...target, ...common }))
       if (Start.length > 0 && !args.DryRun) {
-        const Drains = { Start, Force, Stop: [] }
+        const KeepsOthers = env.featureRefusal?.({ feature: 'separate-drains' }) === undefined
+        const Drains = { Start, Force, KeepsOthers, Stop: [] }
         return { command: { type: 'Txn', body: { Datacenter: env.datacenter, Ops: null, Drains } } }
       }
       const endangered = runToEnd(lastHealthy(txn, targets, new SliceCounter()))
