@@ -359,6 +359,26 @@ suite('agent cache: synchronous hits', () => {
     cache.stop()
   })
 
+  test('they have an old prepared query fetched again, and outlast its failure', async () => {
+    const { cache, calls, answer, fail, turn } = setUp()
+    const query = { QueryIDOrName: 'q' }
+    const index = (args = {}) => cache.peek('PreparedQuery.Execute', { ...query, ...args })?.reply.Index
+    void cache.get('PreparedQuery.Execute', query)
+    await answer({ Index: 1 })
+    await turn(4000)
+    assert.deepEqual([index(), calls.length], [1, 0])
+    await turn(2000)
+    assert.deepEqual([index({ MaxAge: 60_000 * NANOS_PER_MS }), calls.length], [1, 0])
+    assert.deepEqual([index(), index(), calls.length], [1, 1, 1])
+    await fail()
+    assert.deepEqual([index(), calls.length], [1, 0])
+    await turn(2000)
+    assert.equal(index(), 1)
+    await answer({ Index: 2 })
+    assert.deepEqual([index(), calls.length], [2, 0])
+    cache.stop()
+  })
+
   test('they keep an entry from expiring, and respect the maximum age', async () => {
     const { cache, answer, turn } = setUp()
     const query = { QueryIDOrName: 'q' }

@@ -47,6 +47,8 @@ const IDLE_MS_MAX = 72 * 3_600_000
 const STREAMED_IDLE_MS_MAX = 20 * 60_000
 /** A hit ends a longer backoff, which would keep an entry in use outdated for up to a minute after an outage. */
 const USED_BACKOFF_MS_MAX = 2_000
+/** A hit on an older result that nothing refreshes has it fetched again for the next caller. */
+const REFETCH_AGE_MS = 5_000
 const ENTRIES: Limit = {
   name: 'cache_max_entries',
   message:
@@ -209,8 +211,11 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   hit(options: QueryOptions): { reply: AnyReply; hit: true; ageMs: number } | undefined {
     if (!this.isFresh(options) || this.#needsRevalidation(options)) return undefined
     this.#shared.meters.hit(this.#method)
-    if (this.#failedAt !== undefined && this.host.now() - this.#failedAt >= USED_BACKOFF_MS_MAX) this.watch.readNow()
-    return { reply: this.reply(this.host.now()), hit: true, ageMs: this.#ageMs() }
+    const hit = { reply: this.reply(this.host.now()), hit: true as const, ageMs: this.#ageMs() }
+    const isDue = this.#refreshed ? this.#failedAt !== undefined : !options.MaxAge && hit.ageMs > REFETCH_AGE_MS
+    if (isDue && this.host.now() - (this.#failedAt ?? Number.NEGATIVE_INFINITY) >= USED_BACKOFF_MS_MAX)
+      this.watch.readNow()
+    return hit
   }
 
   /**
@@ -282,7 +287,7 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
   onError(error: unknown): void {
     this.#shared.meters.fetched(this.#method, false)
     this.#agesFrom ??= this.host.now()
-    if (this.#refreshed) this.#failedAt = this.host.now()
+    this.#failedAt = this.host.now()
     this.release({ error })
     const isRejected = error instanceof ConsulError && isAclError(error.code)
     if (this.result === undefined || isRejected) this.#shared.store.drop(this)
