@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Lane } from '../../src/host/scheduler.ts'
-import { Datacenter, runIn } from './agents/datacenter.ts'
+import { Datacenter, inDatacenter, runIn } from './agents/datacenter.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
 
 const CONGESTION_MS = 9000
@@ -114,5 +114,17 @@ test('a result admits its age while its query or its events wait in a queue', ()
       )
       const understated = seen.filter((each) => ageOf(each) > each.reportedMs + TOLERANCE_MS)
       assert.deepEqual([...new Set(understated.map(({ what }) => what))], [], where)
+    }
+  }))
+
+test('every kind of read honors max_stale', () =>
+  inDatacenter(3, async (dc) => {
+    const leader = await dc.leader()
+    const at = dc.servers.find((server) => server !== leader)!
+    for (const server of dc.servers) if (server !== at) server.powerOff()
+    await dc.sleep(10_000)
+    for (const path of ['kv/writable?', 'kv/?keys&', 'session/list?', 'query?', 'config/service-defaults?']) {
+      assert.match(await dc.send(`GET /v1/${path}max_stale=1h`, '', { at }), /^200 /, path)
+      assert.match(await dc.send(`GET /v1/${path}max_stale=5s`, '', { at }), /^500 No cluster leader/, path)
     }
   }))

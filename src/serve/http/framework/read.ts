@@ -7,7 +7,7 @@ import { startActivity } from '../../../base/metrics/activity.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
 import type { HttpResponse } from '../../../host/host.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
+import { type QueryMeta, type QueryOptions, UNKNOWN_AGE } from '../../../model/query.ts'
 import type { Args, CallContext, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
 import type { CachedMethod } from '../../backend.ts'
 import type { ReplySource } from '../../own-instances.ts'
@@ -18,25 +18,36 @@ import { wantsPassing } from './options.ts'
 /** Methods whose replies carry an index. */
 export type IndexedMethod = { [M in Method]: Reply<M> extends QueryMeta ? M : never }[Method]
 
-/** @param finish builds the response, or throws to fail the request */
+/**
+ * Honors `?max_stale`: a reply that is too stale is retried on the leader.
+ * @param finish builds the response, or throws to fail the request
+ */
 export function callRpc<M extends Method>(
   exchange: RpcExchange,
   method: M,
   args: Args<M>,
   finish: (exchange: RpcExchange, reply: Reply<M>) => HttpResponse | Promise<HttpResponse>,
 ): HttpResponse | Promise<HttpResponse> {
+  const isBounded = (args as QueryOptions).MaxStaleDuration !== undefined
   const reply = exchange.backend.peek(method, args)
-  if (reply !== undefined) return finish(exchange, recordReply(exchange, method, args, reply))
+  if (reply !== undefined && !(isBounded && isTooStale(args, reply)))
+    return finish(exchange, recordReply(exchange, method, args, reply))
   return exchange.call(method, args).then((asyncReply) => {
     startActivity(exchange.activity)
+    if (isBounded && isTooStale(args, asyncReply)) return callRpc(exchange, method, { ...args, ...FROM_LEADER }, finish)
     return finish(exchange, recordReply(exchange, method, args, asyncReply))
   })
 }
 
-/**
- * Like `callRpc`, for catalog reads, which honor `?max_stale`: a reply that is too stale is retried on the leader.
- * A stale read may get its last known answer. Error responses also carry index headers.
- */
+const FROM_LEADER: QueryOptions = { AllowStale: false, MaxStaleDuration: 0 }
+
+function isTooStale(args: unknown, reply: unknown): boolean {
+  const { AllowStale, MaxStaleDuration = 0 } = args as QueryOptions
+  if (AllowStale !== true || MaxStaleDuration <= 0 || MaxStaleDuration >= UNKNOWN_AGE) return false
+  return ((reply as Partial<QueryMeta> | null)?.LastContact ?? 0) > MaxStaleDuration
+}
+
+/** Like `callRpc`, for catalog reads. A stale one may get its last known answer. Errors also carry index headers. */
 export function callCatalog<M extends IndexedMethod>(
   exchange: RpcExchange,
   method: M,
@@ -54,16 +65,15 @@ export function callCatalog<M extends IndexedMethod>(
   }
   const finish: typeof respond = (_, reply, options) =>
     respond(exchange, corrected(exchange, method, args, recordReply(exchange, method, args, reply), 'call'), options)
-  const isFresh = (reply: Reply<M>) => !isBounded || (reply as QueryMeta).LastContact <= args.MaxStaleDuration!
   const local = backend.peek(method, args)
-  if (local !== undefined && isFresh(local)) return finish(exchange, local, args)
+  if (local !== undefined && !isTooStale(args, local)) return finish(exchange, local, args)
   const context = contextOf(exchange)
   const read = () =>
     isCovered ? callOrLastKnown(exchange, method, args, context) : backend.call(method, args, context)
   return Promise.resolve(local ?? read()).then(async (reply) => {
     startActivity(exchange.activity)
-    if (isFresh(reply)) return finish(exchange, reply, args)
-    const leaderArgs = { ...args, AllowStale: false, MaxStaleDuration: 0 }
+    if (!isTooStale(args, reply)) return finish(exchange, reply, args)
+    const leaderArgs = { ...args, ...FROM_LEADER }
     return finish(exchange, await backend.call(method, leaderArgs, context), leaderArgs)
   })
 }
