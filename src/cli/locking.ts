@@ -22,6 +22,7 @@ import {
 } from '../api/coordination/lock-format.ts'
 import { ignoreError } from '../base/ignore-error.ts'
 import { messageOf } from '../base/message-of.ts'
+import { KILL_GRACE_MS } from '../host/process/terminate.ts'
 
 export interface LockOptions {
   /** A key for a lock, a prefix for a semaphore. */
@@ -45,6 +46,8 @@ export interface Lock {
 }
 
 const MONITOR_RETRY_MS = 1_000
+/** A holder that is cut off learns it within the default delay of 15 s, and only then gives its command time to stop. */
+const LOCK_DELAY = `${15_000 + KILL_GRACE_MS}ms`
 
 export function makeLock({ kv, session }: CoordinationDeps, options: LockOptions): Lock {
   const { path, limit, sessionName, timeoutMs } = options
@@ -78,7 +81,7 @@ export function makeLock({ kv, session }: CoordinationDeps, options: LockOptions
     async acquire(signal) {
       const request = { sessionName, tryMs: timeoutMs, signal }
       const monitorRetry = countedRetries(options.monitorRetries, MONITOR_RETRY_MS)
-      const policy: LockPolicy = { conflict, keepsSession: true, monitorRetry }
+      const policy: LockPolicy = { conflict, keepsSession: true, monitorRetry, session: { LockDelay: LOCK_DELAY } }
       try {
         if (isMutex) return await acquireLock(deps, path, request, policy)
         return await acquireSemaphore(deps, joinPath(path), limit, request, policy)

@@ -32,6 +32,14 @@ suite('the job of consul lock', { skip: process.platform !== 'linux' && 'needs L
     return { ...job, isReleased: async () => (await agent.http('GET', `/v1/kv/${prefix}/.lock`)).status === 404 }
   }
 
+  test('has its grace period on top of the default lock delay', async (t) => {
+    const job = await lock(t, 'echo started; read line')
+    const [session] = JSON.parse((await agent.http('GET', '/v1/session/list')).body)
+    assert.equal(session.LockDelay, 20e9)
+    job.child.stdin!.end('\n')
+    await job.closed
+  })
+
   test('survives a hangup under nohup, and has the further descriptors', async (t) => {
     const job = await lock(t, 'echo started; read line; echo $line >&3; echo too >&9', `trap '' HUP; exec 3>&1 9>&1`)
     job.signalGroup('SIGHUP')
