@@ -1,6 +1,6 @@
 #!/bin/sh
 # Warns about settings for Bitnami's image of Consul, which this image ignores: CONFIG_DIR DATA_DIR AGENT_ARGUMENT...
-# Values are never printed, since one is the gossip key.
+# Fails if the agent would lose data that those settings were to keep. Values are never printed, since one is the gossip key.
 set -f
 
 # Exact names, because Kubernetes and Docker links inject others with the same prefix. Each has a variant with _FILE.
@@ -13,6 +13,7 @@ names='AGENT_MODE SERVER_MODE BOOTSTRAP_EXPECT RETRY_JOIN RETRY_JOIN_ADDRESS RET
 in_use=$1
 data=$2
 shift 2
+case " $* " in *' -dev -client 0.0.0.0 ') is_default=true ;; *) is_default=false ;; esac
 is_dev=false
 previous=
 for argument; do
@@ -51,3 +52,18 @@ else
   esac
 fi
 echo "    Replace them with flags, as in \"From Bitnami's image\" in the manual (docs/guides/containers.md)."
+
+refuse() {
+  echo "==> Not starting: $1"
+  exit 1
+}
+case "$is_default:$directories $variables " in
+  true:*' /bitnami '* | true:*_BOOTSTRAP_EXPECT* | true:*_RETRY_JOIN* | true:*_MODE*)
+    refuse "the image's default command runs a dev agent. Give a command, such as \"agent -dev -client=0.0.0.0\"."
+    ;;
+  false:*' /bitnami '*)
+    if ! $is_dev && [ -d /bitnami/consul/raft ] && [ ! -e "$data/raft" ]; then
+      refuse "/bitnami/consul has a server's data. Set CONSUL_DATA_DIR=/bitnami/consul, or remove that volume."
+    fi
+    ;;
+esac

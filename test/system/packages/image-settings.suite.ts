@@ -55,7 +55,7 @@ export function imageSettings({ start }: Podman): void {
       ...variables('CONSUL_BOOTSTRAP_EXPECT=3', 'CONSUL_GOSSIP_ENCRYPTION_KEY=hush', 'CONSUL_AGENT_MODE_FILE=/hush'),
       ...[`--volume=${folderOf(t)}:/bitnami/consul`, `--volume=${folderOf(t)}:/opt/bitnami/consul/conf`],
     ]
-    const dev = (await leading(t, options)).output()
+    const dev = (await leading(t, options, 'agent', '-dev')).output()
     assert.match(dev, /variables: CONSUL_BOOTSTRAP_EXPECT CONSUL_GOSSIP_ENCRYPTION_KEY CONSUL_AGENT_MODE_FILE\n/)
     assert.match(dev, /volumes: \/bitnami \/opt\/bitnami\n.*dev mode and KEEPS NO DATA/)
     assert.doesNotMatch(dev, /hush/)

@@ -36,6 +36,7 @@ const inIsolatedRoot = testInIsolatedRoot(() => ({
   'data.tar': consulData(),
   'proconsul.deb': debianPackageRunning(CONSUL),
   'backup.snap': readFileSync(join(ROOT, 'src/wire/archive/testdata/snapshot-peered.tar.gz')),
+  'bitnami-warning.sh': source('image/bitnami-warning.sh'),
   'entrypoint.sh': source('image/docker-entrypoint.sh').replace('@COMMANDS@', 'version'),
 }))
 

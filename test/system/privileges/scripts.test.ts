@@ -63,3 +63,19 @@ privilegeTest("the image's entry point gives the agent the operator's directorie
   assert.equal(sh(`${START}; cat /consul/config/local.json`), 'consul\n{}')
   assert.equal(sh(`stat -c %U /consul/config; stat -c %U /srv/volume`), 'consul\nconsul')
 })
+
+privilegeTest("the image does not start an agent without the data that Bitnami's settings keep", ({ sh }) => {
+  sh(`${IMAGE}; install /mnt/bitnami-warning.sh /usr/libexec`)
+  const outcome = (variables: string, args: string) =>
+    sh(`${variables} sh /mnt/entrypoint.sh agent ${args} 2>&1 | tail -n 1`)
+  const DEFAULT = '-dev -client 0.0.0.0'
+  assert.equal(outcome('CONSUL_DATACENTER=dc2', DEFAULT), 'consul')
+  assert.match(outcome('CONSUL_BOOTSTRAP_EXPECT=3', DEFAULT), /Not starting: the image's default command/)
+  sh('mkdir -p /bitnami/consul')
+  assert.match(outcome('', DEFAULT), /Not starting/)
+  assert.equal(outcome('', '-server'), 'consul')
+  sh('mkdir /bitnami/consul/raft')
+  assert.match(outcome('', '-server'), /Not starting: \/bitnami\/consul has a server's data/)
+  assert.equal(outcome('', '-dev'), 'consul')
+  assert.equal(outcome('CONSUL_DATA_DIR=/bitnami/consul', '-server'), 'consul')
+})
