@@ -50,6 +50,28 @@ test('a disk without room for the copy does not block a restore', () =>
     assert.equal(await dc.send('GET /v1/kv/precious?raw'), '200 value')
   }))
 
+for (const [request, content] of [
+  ['DELETE /v1/kv/?recurse', ''],
+  ['PUT /v1/txn', [{ KV: { Verb: 'delete-tree', Key: '' } }]],
+] as const) {
+  test(`the keys that ${request} deletes all at once are saved`, () =>
+    inDatacenter(1, async (dc) => {
+      const count = async () => (await copiesOf(dc.servers[0]!, 'before-wipe')).length
+      await dc.json('PUT /v1/kv/precious', 'value')
+      await dc.json('DELETE /v1/kv/other/?recurse')
+      assert.doesNotMatch(await dc.send(request, content, { token: 'unknown' }), /^200/)
+      await dc.sleep(1000)
+      assert.equal(await count(), 0)
+      for (let wipes = 0; wipes < 2; wipes++) {
+        await dc.json(request, content)
+        await dc.sleep(70_000)
+      }
+      assert.deepEqual([await dc.send('GET /v1/kv/precious?raw'), await count()], ['404', 1])
+      await restore(dc.client, (await copiesOf(dc.servers[0]!, 'before-wipe'))[0]!)
+      assert.equal(await dc.send('GET /v1/kv/precious?raw'), '200 value')
+    }))
+}
+
 const OWN_DATA = {
   policy: ['PUT /v1/acl/policy', { Name: 'own' }, 'GET /v1/acl/policy/name/own'],
   'config entry': ['PUT /v1/config', { Kind: 'service-defaults', Name: 'own' }, 'GET /v1/config/service-defaults/own'],

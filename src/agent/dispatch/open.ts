@@ -149,6 +149,7 @@ function environment(
     tryOut: (commands) => raft.store.tryOut(commands),
     expiry: keyExpiry.env,
     registering,
+    wiping: () => raft.copies.beforeWipe(),
     datacenter: config.datacenter,
     node: config.nodeName,
     limits: config.repetitionLimits,

@@ -1,6 +1,7 @@
 /**
  * Saves a server's state as a snapshot archive before an operator's act replaces all or much of it: a restore, a
- * rebuild, or the replication from a new primary datacenter. Unlike the files of set-aside.ts, these call for no alert.
+ * rebuild, the replication from a new primary datacenter, or the deletion of all keys. Unlike the files of set-aside.ts,
+ * these call for no alert.
  */
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
@@ -10,7 +11,7 @@ import { settledWithin } from '../../host/sleep.ts'
 import { nextSetAsideNumber, setAsideName, setAsideNumbers } from '../../model/cluster/set-aside.ts'
 import { archiveAppliedState, archiveWholeState, type WholeStateDeps } from './whole-state.ts'
 
-type Occasion = 'rebuild' | 'restore' | 'replication'
+type Occasion = 'rebuild' | 'restore' | 'replication' | 'wipe'
 
 /** For each occasion. */
 const NEWEST_KEPT = 5
@@ -19,7 +20,7 @@ const FIRST_KEPT = 3
 const RECENT_MS: Millis = 30 * 86_400_000
 /** A copy is of an immutable view, so after this time it is finished while the state is being replaced. */
 const WAIT_MS_MAX: Millis = 30_000
-/** The kinds of replicated data start at about the same time, and share a copy. */
+/** The kinds of replicated data start at about the same time, and share a copy. So do the wipes of a test suite. */
 const SHARED_MS: Millis = 60_000
 /** A copy must leave space for the server's own snapshots, and for its log to grow. */
 const spaceNeeded = (stateBytes: number) => 3 * stateBytes + (16 << 20)
@@ -34,7 +35,7 @@ export class StateCopies {
   readonly #deps: StateCopiesDeps
   readonly #log: Log
   readonly #writing = new Set<Promise<unknown>>()
-  #replication: { copy: Promise<unknown>; sharedUntil: Instant } | undefined
+  readonly #shared = new Map<Occasion, { copy: Promise<unknown>; until: Instant }>()
 
   constructor(deps: StateCopiesDeps) {
     this.#deps = deps
@@ -62,15 +63,26 @@ export class StateCopies {
    * @param what the data that is about to be deleted or overwritten
    */
   async beforeReplication(what: string): Promise<void> {
-    const now = this.#deps.host.now()
     this.#log.warn('replacing local data with that of the primary datacenter', { what })
-    if (this.#replication === undefined || now >= this.#replication.sharedUntil)
-      this.#replication = { copy: this.#saveIfPossible('replication'), sharedUntil: now + SHARED_MS }
-    await this.#replication.copy
+    await this.#saveShared('replication')
+  }
+
+  /** Delays nothing: the state is captured at once, and written while the keys are deleted. */
+  beforeWipe(): void {
+    void this.#saveShared('wipe')
   }
 
   async stop(): Promise<void> {
     await settledWithin(this.#deps.host, WAIT_MS_MAX, Promise.all(this.#writing))
+  }
+
+  #saveShared(occasion: Occasion): Promise<unknown> {
+    const now = this.#deps.host.now()
+    const last = this.#shared.get(occasion)
+    if (last !== undefined && now < last.until) return last.copy
+    const copy = this.#saveIfPossible(occasion)
+    this.#shared.set(occasion, { copy, until: now + SHARED_MS })
+    return copy
   }
 
   async #saveIfPossible(occasion: Occasion): Promise<string | undefined> {

@@ -10,7 +10,7 @@
  *   history/                        a server's history of the catalog (agent/server/history)
  *   raft/log/                       the Raft log (log/log.ts)
  *   raft/snapshots/NAME/            state snapshots (snapshots.ts)
- *   before-OCCASION/                states from before a rebuild, restore or replication (agent/raft/state-copies.ts)
+ *   before-OCCASION/                states from before a rebuild, restore and the like (agent/raft/state-copies.ts)
  *   set-aside/                      states that conflicted with a leader's (agent/raft/set-aside.ts)
  *
  * The Raft log and snapshot layouts are our own. The directory of a HashiCorp Consul server is rejected without being

@@ -15,6 +15,7 @@ import { type MethodTable, sliced } from '../table.ts'
 import { isContested } from './contested-locks.ts'
 import { mayExpire, txnProposal, validateExpireAfter, withoutExpiry } from './expiry.ts'
 import { takesDelayedSlot } from './semaphore.ts'
+import { reportWipe } from './wipe.ts'
 
 const OPS: Record<KVOp, true> = {
   set: true,
@@ -37,6 +38,7 @@ export const kvMethods = {
       if (key === '' && args.Op !== 'delete-tree') throw refused('Must provide key')
       if (!Object.hasOwn(OPS, args.Op)) throw refused(`Invalid KVS operation '${args.Op}'`)
       requirePermission(authorizer, 'key', args.Op === 'delete-tree' ? 'write-prefix' : 'write', key)
+      if (key === '') reportWipe(txn, env)
       if (args.Op === 'lock' && env.lockDelayed(key)) return { response: false }
       if (args.Op === 'cas' && takesDelayedSlot(txn, args.DirEnt, env)) return { response: false }
       const { Datacenter, Token, Op, DirEnt, ExpireAfter } = args

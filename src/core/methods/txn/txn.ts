@@ -46,6 +46,7 @@ import { refused, requirePermission, requireUpgradedServers } from '../errors.ts
 import { contestErrors, delayMessage } from '../kv/contested-locks.ts'
 import { txnProposal, validateExpireAfter } from '../kv/expiry.ts'
 import { limitSessionChecks } from '../kv/session.ts'
+import { reportWipe } from '../kv/wipe.ts'
 import { authorizeIntentions } from '../mesh/stored-names.ts'
 import { PendingWork } from '../pending-work.ts'
 import type { Checked, Env, FoundOnce, MethodTable } from '../table.ts'
@@ -72,6 +73,7 @@ export const txnMethods = {
       const proposal = renewingLeases(txnProposal(txn, args, ops, env), ops, env)
       const contested = contestErrors(txn, proposal.command, ops, env)
       if (contested.length > 0) return { response: { Results: null, Errors: contested } }
+      for (const { KV } of ops) if (KV?.Verb === 'delete-tree' && KV.DirEnt.Key === '') reportWipe(txn, env)
       const reads = ops.filter(isRead)
       if (reads.length < 2) return proposal
       return { ...proposal, check: (current) => measureReads(current, reads, authorizer) }
