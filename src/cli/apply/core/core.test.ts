@@ -231,6 +231,39 @@ test('an export has no defaults, computed fields or secrets', () => {
   })
 })
 
+test('an export hides the keys that evidently hold a secret, unless it is to have secrets', () => {
+  const secret = {
+    'db/password': 'hunter2',
+    'db/url': 'postgres://shop:hunter2@db/shop',
+    'spring/data': 'server:\n  port: 80\ndatasource:\n  password: hunter2\n',
+    'stripe.json': '{"apiKey": "hunter2"}',
+    tls: '-----BEGIN EC PRIVATE KEY-----\nhunter2',
+  }
+  const plain = {
+    'ui/password-length': 'twelve',
+    'db/use-token': 'true',
+    'spring/other': 'token:\n  ttl: 5m\npassword: \x24{DB_PASSWORD}\ntoken-url: https://id:8443/token\n',
+    repository: 'ssh://git@example.com:22/a',
+  }
+  const keys = Object.entries({ ...secret, ...plain }).map(([name, text]) => ({
+    id: name,
+    kind: 'key' as const,
+    name,
+    value: Buffer.from(text),
+    flags: 0n,
+  }))
+  const exported = (withSecrets: boolean) => {
+    const { files } = exportOf(keys, { name: 's', prefixes: [''], secretPrefixes: [], withSecrets, onWindows: false })
+    return Object.fromEntries(files.map(({ path, bytes }) => [path.replace('kv/', ''), Buffer.from(bytes).toString()]))
+  }
+  const [hidden, whole] = [exported(false), exported(true)]
+  for (const [name, text] of Object.entries(secret)) {
+    assert.deepEqual([hidden[name], whole[name]], ['<hidden>', text])
+    assert.ok(hidden['apply.hcl']!.includes(`"${name}"`), name)
+  }
+  for (const [name, text] of Object.entries(plain)) assert.equal(hidden[name], text)
+})
+
 test('any string reads back from HCL as it was written', () => {
   const random = seededRandom(Number(process.env.FUZZ_SEED ?? 1))
   const pieces = [

@@ -1,6 +1,6 @@
 /** Turns the objects of a cluster into the files that describe them. */
 import { bytesFromText } from '../../../base/text/text.ts'
-import { counted } from '../../kv/display.ts'
+import { counted, showKey } from '../../kv/display.ts'
 import { BUILT_IN } from './definitions.ts'
 import { definitionIn } from './desired.ts'
 import { hclText } from './hcl-text.ts'
@@ -14,6 +14,7 @@ import {
   type Key,
   titleOf,
 } from './items.ts'
+import { isLikelySecret } from './likely-secrets.ts'
 import { foldedPath, isUsableName, KEYS_FILE, keysAsFiles, MANIFEST_FILE, type SetFile } from './paths.ts'
 import { Refusal } from './problems.ts'
 import { HIDDEN, hiddenPath, isSecretKey, secretsOf, withoutSecrets } from './secrets.ts'
@@ -40,7 +41,7 @@ const FILE_NAME_CHARS_MAX = 128
 
 /** @throws Refusal */
 export function exportOf(stored: readonly Item[], options: ExportOptions): Export {
-  const { name, prefixes, secretPrefixes } = options
+  const { name, prefixes } = options
   const warnings = stored.flatMap((item) => {
     const reason = item.stored?.protection
     return reason && reason !== BUILT_IN ? [`${titleOf(item)} is left out, because it ${reason}`] : []
@@ -48,7 +49,8 @@ export function exportOf(stored: readonly Item[], options: ExportOptions): Expor
   const items = stored.filter((item) => !item.stored?.protection && !belongsToEnrollment(item))
   const keys = items.filter((item) => item.kind === 'key')
   const definitions = items.filter((item) => item.kind !== 'key')
-  const { files, flagged } = keyFiles(keys, options, warnings)
+  const secretPrefixes = [...options.secretPrefixes, ...unmarkedSecrets(keys, options, warnings)]
+  const { files, flagged } = keyFiles(keys, { ...options, secretPrefixes }, warnings)
   const settings = Object.entries({
     name,
     kv_prefixes: prefixes,
@@ -72,6 +74,16 @@ export function exportedPaths(items: readonly Item[]): Map<string, string> {
     return asFiles.has(item.name) ? `${FOLDERS.key}/${item.name}` : KEYS_FILE
   }
   return new Map(items.map((item) => [item.id, pathOf(item)]))
+}
+
+function unmarkedSecrets(keys: readonly Key[], { secretPrefixes, withSecrets }: ExportOptions, warnings: string[]) {
+  if (withSecrets) return []
+  const names = keys.filter((key) => !isSecretKey(key, secretPrefixes) && isLikelySecret(key)).map(({ name }) => name)
+  if (names.length > 0) {
+    const found = `${counted(names.length, 'key')} with what looks like a secret, such as ${showKey(names[0]!)}`
+    warnings.push(`added to kv_secrets in ${MANIFEST_FILE}: ${found}`)
+  }
+  return names
 }
 
 /** @returns also the keys whose flags the files cannot hold */
