@@ -90,6 +90,8 @@ export interface AgentSettings {
   lowestPort: number
   /** It has ACLs, and does not store the tokens that are set at runtime. */
   forgetsTokens: boolean
+  /** A client agent under default deny, whose configuration gives it no token to sync with. */
+  lacksToken: boolean
 }
 
 export interface Executable {

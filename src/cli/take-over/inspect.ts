@@ -110,10 +110,13 @@ function settingsOf({
   advertiseAddr,
   ports,
   acl,
+  autoConfig,
 }: RuntimeConfig): AgentSettings {
+  const hasToken = acl.tokens.agent !== '' || acl.tokens.default !== '' || autoConfig.enabled
   return {
     isServer: server,
     forgetsTokens: acl.enabled && !acl.tokenPersistence,
+    lacksToken: !server && acl.defaultPolicy === 'deny' && !hasToken,
     dataDir: dev ? '' : dataDir,
     identity: `the ${server ? 'server' : 'client agent'} ${nodeName} of ${datacenter} at ${advertiseAddr}`,
     lowestPort: Object.values(ports).reduce((lowest, port) => (port > 0 && port < lowest ? port : lowest), Infinity),

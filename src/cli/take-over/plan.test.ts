@@ -10,6 +10,7 @@ const CONFIG = {
   identity: 'the server s1',
   lowestPort: 8300,
   forgetsTokens: false,
+  lacksToken: false,
 }
 const INVOCATION = { args: ['-config-dir=/etc/consul.d'], env: { INVOCATION_ID: '1' }, workingDirectory: '/' }
 const OWNER = { uid: 998, gid: 998 }
@@ -102,6 +103,7 @@ suite('a take-over is refused', () => {
     [/already runs Proconsul/, agent({ product: 'proconsul' })],
     [/is the server s2, but/, (facts) => set(facts, { runningConfig: { ...CONFIG, identity: 'the server s2' } })],
     [/data of a server, but/, (facts) => set(facts, { config: { ...CONFIG, isServer: false } })],
+    [/only in memory.*-force/, (facts) => set(facts, { config: { ...CONFIG, forgetsTokens: true, lacksToken: true } })],
     [/not empty/, (facts) => set(facts.newDir, { content: 'other' })],
     [/1 MB free/, (facts) => set(facts.newDir, { freeBytes: 1e6 })],
     [/directly inside/, (facts) => set(facts.newDir, { path: '/opt/consul' })],

@@ -175,7 +175,7 @@ function directoryObstacles({ agents, oldDir, newDir }: Subject): Obstacles {
 }
 
 function risksOf(subject: Subject): Obstacles {
-  const { launch, oldDir } = subject
+  const { launch, oldDir, config } = subject
   const { uid, groups = [] } = oldDir.user
   // An ID without an account, and so without groups, is what a removed package leaves behind.
   const isOtherUsers = ![0, launch.owner?.uid].includes(uid) && groups.length > 0
@@ -186,6 +186,10 @@ function risksOf(subject: Subject): Obstacles {
     ownAgent(subject) !== undefined &&
       saveFrom(subject) === 'nowhere' &&
       `the running Consul cannot be saved, so a failure would leave no agent: install it as ${savedExecutable(launch.executable)}`,
+    ownAgent(subject) !== undefined &&
+      config.forgetsTokens &&
+      config.lacksToken &&
+      'the configuration has no agent or default token, so Consul probably has them only in memory, from "consul acl set-agent-token". Put them into acl.tokens first',
   ]
 }
 
