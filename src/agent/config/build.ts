@@ -23,6 +23,7 @@ import { buildHistory } from './blocks/history.ts'
 import { buildTelemetry } from './blocks/telemetry.ts'
 import { buildTls, type TlsBuildInput, tlsProblems } from './blocks/tls.ts'
 import { buildUi } from './blocks/ui.ts'
+import { idCollisions } from './definitions/collisions.ts'
 import { buildDefinitions, sidecarWarnings, toleratedErrors } from './definitions/definitions.ts'
 import { ConfigError } from './error.ts'
 import { SYNC_INTERVAL_MS } from './input/defaults.ts'
@@ -75,6 +76,7 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   const config = buildConfig(settings, dev, { ...sources, disk }, { problems, certificateProblems, warnings })
   validateConfig({ config, settings, given, problems, certificateProblems, warnings, disk })
   pushAll(warnings, sidecarWarnings(config.services))
+  pushAll(warnings, [...idCollisions(config.services).values()])
   const tolerated = toleratedErrors(settings)
   return {
     config,

@@ -23,6 +23,7 @@ import { ConsulError, kindOf } from '../../model/errors.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import type { Self } from '../../serve/backend.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
+import { idCollisions } from '../config/definitions/collisions.ts'
 import type { ReloadableConfig } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { localDefinitions } from './definitions.ts'
@@ -119,6 +120,8 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const drains = await followDrains(deps, core)
   const withDefaults = defaultsFetcher(deps, core, central)
 
+  let knownCollisions = idCollisions(config.services)
+
   async function load(newConfig: ReloadableConfig, others = core.services().map(({ service }) => service)) {
     const definitions = localDefinitions(newConfig, others)
     files.configure(definitions.services.map(({ service }) => service.ID || service.Service))
@@ -178,7 +181,10 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     async reload(fresh) {
       try {
         checkNewPorts(core, features, fresh)
+        const collisions = idCollisions(fresh.services)
+        for (const [id, message] of collisions) if (!knownCollisions.has(id)) throw new Error(message)
         await load(fresh)
+        knownCollisions = collisions
       } catch (error) {
         const what = kindOf(error) === 'invalid-check' ? 'checks' : 'services'
         throw new ConsulError('refused', `Failed reloading ${what}: ${messageOf(error)}`)

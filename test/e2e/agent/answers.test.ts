@@ -117,6 +117,18 @@ for (const kind of ['ours', '1.16.4'] as const) {
       assert.deepEqual(await state(), expected)
     })
 
+    test('a reload does not let a copied definition replace an instance', async () => {
+      const at = (...ports: number[]) =>
+        reload({ services: ports.map((port) => ({ name: 'configured', port })), checks: [] })
+      assert.equal((await at(80, 80)).status, 200)
+      assert.match((await at(80, 81)).body, /configured at :81 replaces configured at :80, .* its own id/)
+      assert.deepEqual(
+        (await instances('configured')).map(({ Service }) => Service.Port),
+        [80],
+      )
+      assert.equal((await at()).status, 200)
+    })
+
     test('an instance whose token is deleted is withdrawn when it fails, until it is registered again', async () => {
       const { AccessorID, SecretID } = await newToken({ ServiceIdentities: [{ ServiceName: 'orphan' }] })
       const definition = { Name: 'orphan', Check: { TTL, Status: 'passing' } }
