@@ -112,7 +112,7 @@ function settingsOf({
   acl,
   autoConfig,
 }: RuntimeConfig): AgentSettings {
-  const hasToken = acl.tokens.agent !== '' || acl.tokens.default !== '' || autoConfig.enabled
+  const hasToken = acl.tokens.agent !== '' || acl.tokens.default !== '' || autoConfig.client !== undefined
   return {
     isServer: server,
     forgetsTokens: acl.enabled && !acl.tokenPersistence,
