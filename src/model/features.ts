@@ -85,6 +85,8 @@ export const FEATURES = {
   'template-conditions': { title: 'conditions in query templates', consul: [1, 9], level: 14 },
   /** Never refused: a new drain replaces all with its author and token instead (core/store/catalog/drains.ts). */
   'separate-drains': { title: 'drains that differ only in their reason', level: 14 },
+  /** Never refused: a session is stored without its creator instead (core/methods/kv/session-end.ts). */
+  'session-creators': { title: "records of sessions' creators", level: 14 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

@@ -1,9 +1,9 @@
 /** The session endpoints. Sessions hold locks, and release them when they are invalidated. */
-import type { Session } from '../../model/kv/session.ts'
+import type { Session as StoredSession } from '../../model/kv/session.ts'
 import type { ReadOptions, Reply, RequestOptions } from '../transport/client.ts'
 import { ApiError, bodyText, type Caller, decodeJson, escapePath, expectOk } from '../transport/client.ts'
 
-export type { Session } from '../../model/kv/session.ts'
+export interface Session extends Omit<StoredSession, 'Creator'> {}
 
 /** Durations use Go's syntax, such as "15s". */
 export interface SessionRequest {

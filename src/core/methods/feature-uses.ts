@@ -172,5 +172,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'unsynced-reports': {},
   'template-conditions': { 'prepared-queries': queryUse },
   'separate-drains': {},
+  'session-creators': {},
   'acl-cas': {},
 }

@@ -18,6 +18,8 @@ export interface Session extends RaftIndex {
   ServiceChecks: { ID: string; Namespace: string }[] | null
   /** Deprecated predecessor of `NodeChecks`. */
   Checks: string[] | null
+  /** The accessor ID of the token that created it. Absent without ACLs, and if a server would have dropped it. */
+  Creator?: string
 }
 
 /** The zero value. Shared, so it must not be modified. */

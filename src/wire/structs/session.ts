@@ -1,6 +1,6 @@
 /** Wire structs of sessions (docs/internals/rpc.md). */
 import type { Session, SessionRequest } from '../../model/kv/session.ts'
-import { int, list, openStruct, RAFT_INDEX, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import { int, list, openStruct, RAFT_INDEX, sparse, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
 
 const serviceCheck = openStruct<{ ID: string; Namespace: string }>({ ID: text, Namespace: text })
 
@@ -15,6 +15,7 @@ export const session = openStruct<Session>({
   NodeChecks: list(text),
   ServiceChecks: list(serviceCheck),
   Checks: list(text),
+  Creator: sparse(text),
 })
 
 export const sessionRequest = struct<SessionRequest>({

@@ -44,6 +44,7 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'unsynced-reports': NEGOTIATED,
   'template-conditions': { stored: 'this Consul may be unable to load them, so delete them' },
   'separate-drains': NEGOTIATED,
+  'session-creators': { notStored: 'Consul drops the field, and the sessions keep working' },
   'acl-cas': IN_REQUESTS,
 }
 

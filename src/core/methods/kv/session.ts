@@ -19,6 +19,7 @@ import { nodeSessions, sessionGet, sessionList } from '../../store/kv/session.ts
 import { storedNodeName } from '../catalog/visibility.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type Env, type MethodTable, sliced } from '../table.ts'
+import { authorizeSessionEnd } from './session-end.ts'
 
 /** Default of `session_ttl_min`. A shorter TTL could expire during an ordinary election. */
 const TTL_MIN_NANOS = 10 * NANOS_PER_SECOND
@@ -38,7 +39,7 @@ export const sessionMethods = {
           if (!authorizer.all) {
             const session = sessionGet(txn, ID).Sessions?.[0]
             if (session === undefined) return { response: '' }
-            requirePermission(authorizer, 'session', 'write', session.Node)
+            authorizeSessionEnd(txn, session, authorizer)
           }
           return { command: { type: 'Session', body: { ...args, Session: withBehavior(args.Session) } } }
         }
@@ -91,7 +92,9 @@ function creation(txn: ReadTxn, args: SessionRequest, authorizer: Authorizer, en
   if (session.TTL !== '') checkTtl(session.TTL, env.sessionTtlMin || TTL_MIN_NANOS)
   let id = env.uuid()
   while (sessionGet(txn, id).Sessions !== null) id = env.uuid()
-  return { ...args, Session: { ...session, ID: id } }
+  const { Creator: _claimed, ...requested } = session
+  const isRecorded = authorizer.accessor && env.featureRefusal?.({ feature: 'session-creators' }) === undefined
+  return { ...args, Session: { ...requested, ID: id, ...(isRecorded && { Creator: authorizer.accessor }) } }
 }
 
 function withBehavior(session: Session): Session {

@@ -46,6 +46,7 @@ import { refused, requirePermission, requireUpgradedServers } from '../errors.ts
 import { contestErrors, delayMessage } from '../kv/contested-locks.ts'
 import { txnProposal, validateExpireAfter } from '../kv/expiry.ts'
 import { limitSessionChecks } from '../kv/session.ts'
+import { authorizeSessionEnd } from '../kv/session-end.ts'
 import { reportWipe } from '../kv/wipe.ts'
 import { authorizeIntentions } from '../mesh/stored-names.ts'
 import { PendingWork } from '../pending-work.ts'
@@ -197,8 +198,8 @@ function prepareOp(txn: ReadTxn, op: TxnOp, authorizer: Authorizer, env: TxnEnv)
     return { ...op, Check: { ...op.Check, Check } }
   } else if (op.Session !== null) {
     limitSessionChecks(op.Session.Session)
-    for (const { Node } of sessionGet(txn, op.Session.Session.ID).Sessions ?? [])
-      requirePermission(authorizer, 'session', 'write', Node)
+    for (const session of sessionGet(txn, op.Session.Session.ID).Sessions ?? [])
+      authorizeSessionEnd(txn, session, authorizer)
   }
   return op
 }

@@ -139,7 +139,7 @@ const serviceCheck = struct<{ ID: string; Namespace: string }>(
 
 const checkId = textOf('types.CheckID')
 
-const session = struct<Session>(
+const session = struct<Omit<Session, 'Creator'>>(
   {
     ID: text,
     Name: text,

@@ -77,8 +77,9 @@ export const STATE_SCHEMAS = {
     OldestIndex: integer,
     OldestTime: orNull(time),
   }),
-  Session: row(session, { optional: ['Checks'], as: { LockDelay: nanos } }),
+  Session: row(session, { optional: ['Checks'], hidden: ['Creator'], as: { LockDelay: nanos } }),
   SessionRequest: requestBody(session, {
+    hidden: ['Creator'],
     as: { LockDelay: requestDuration, Behavior: choice('', 'release', 'delete') },
   }),
   TxnResult: object({ KV: ref('KVPair'), Node: ref('Node'), Service: ref('NodeService'), Check: ref('HealthCheck') }, [
