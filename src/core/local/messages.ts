@@ -14,6 +14,7 @@ import type { ErrorCode, ErrorKind } from '../../model/errors.ts'
 import type { PortRange } from '../../model/mesh/sidecar.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
 import type { LocalHandover } from './handover-format.ts'
+import type { UnsyncedTraffic } from './unsynced-traffic.ts'
 
 /** The agent's token, and the fallback tokens for services and checks that have none. */
 export interface LocalTokens {
@@ -30,8 +31,7 @@ export interface UnsyncedChannel {
   initial: string | undefined
   /** The length that the tag may have. */
   room(): number
-  /** The number of live members, and of those that say that they cannot sync. */
-  members(): { alive: number; unsynced: number }
+  traffic: Omit<UnsyncedTraffic, 'observe'>
 }
 
 /** A deregistration that the agent has reported by gossip, and that the catalog may still lack. */

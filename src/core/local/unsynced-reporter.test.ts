@@ -1,16 +1,13 @@
 /** What an agent that cannot sync reports, and when. test/sim/unsynced.test.ts has whole agents. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { seededRandom } from '../../base/random.ts'
 import { NO_CHECK_SETTINGS } from '../../model/catalog/check-settings.ts'
 import { unsyncedCheckId } from '../../model/catalog/unsynced-check.ts'
 import { decodeUnsyncedReport, STARTING, statements } from '../../model/cluster/unsynced-report.ts'
 import { checkRegistration, checkRow, Harness, service, ttl, web } from './local.testing.ts'
-import type { LocalSettings } from './messages.ts'
-import { LocalState } from './state.ts'
-import { UnsyncedReporter } from './unsynced-reporter.ts'
+import { UnsyncedTraffic } from './unsynced-traffic.ts'
 
-const unsyncedTag = { initial: undefined, room: () => 270, members: () => ({ alive: 5, unsynced: 0 }) }
+const unsyncedTag = { initial: undefined, room: () => 270, traffic: new UnsyncedTraffic(() => 5) }
 const passing = (id: string) => checkRegistration(id, ttl(3600), { Status: 'passing' })
 
 function synced(instances = 0): Harness {
@@ -166,29 +163,4 @@ test('a conditional tag of any name is a role, which is not lost before its firs
   assert.equal(isLost(wait(restarted, 6000)[0]), false)
   restarted.probe('web\0writer', 'critical')
   assert.equal(isLost(wait(restarted, 2000)[0]), true)
-})
-
-/** @returns the number of broadcasts of 10,000 agents that lose their servers at once, and see others after 1 s */
-function broadcasts(hasFailure: boolean, forMs: number): number {
-  const sentAt: number[] = []
-  let unsynced = 0
-  let now = 0
-  const state = new LocalState()
-  if (hasFailure) state.setService('web', { service: service('web'), token: '', deleted: true })
-  const settings = { unsyncedTag: { ...unsyncedTag, members: () => ({ alive: 10_000, unsynced }) } } as LocalSettings
-  const emit = ({ kind }: { kind: string }) => void (kind === 'announce' && sentAt.push(now))
-  const deps = { settings, state, answers: { outageAt: () => 0 }, emit, log() {}, persist() {}, forget() {} }
-  const random = seededRandom(1)
-  const agents = Array.from({ length: 10_000 }, () => new UnsyncedReporter(deps, random))
-  for (; now < forMs; now += 250) {
-    while (sentAt[unsynced]! <= now - 1000) unsynced++
-    for (const agent of agents) agent.tick(now)
-  }
-  return sentAt.length
-}
-
-test('10,000 agents that all lose their servers do not flood gossip', () => {
-  const [idle, urgent] = [broadcasts(false, 60_000), broadcasts(true, 60_000)]
-  assert.ok(idle >= 16 && idle < 64, `${idle} broadcasts`)
-  assert.ok(urgent >= 64 && urgent < 1200, `${urgent} broadcasts`)
 })

@@ -12,13 +12,14 @@
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { encodeUnsyncedReport } from '../../model/cluster/unsynced-report.ts'
+import { encodeUnsyncedReport, withPrecedence } from '../../model/cluster/unsynced-report.ts'
 import type { Answers } from './answers.ts'
 import { earliest } from './checks.ts'
 import type { LocalContext, UnsyncedChannel, UnsyncedRecord, UnsyncedRemoval } from './messages.ts'
 import type { Ids, LocalState } from './state.ts'
 import { registrationToken } from './tokens.ts'
 import { type Assessment, UnsyncedAssessor } from './unsynced-assessor.ts'
+import { BROADCAST_MS } from './unsynced-traffic.ts'
 
 /** The instances are assessed at most this often. */
 const REVIEW_MS: Millis = 1_000
@@ -26,20 +27,23 @@ const REVIEW_MS: Millis = 1_000
 const IDLE_MS: Millis = 12_000
 /** It only informs operators, and so many members that cannot sync make the point. */
 const IDLE_MEMBERS_MAX = 16
-/** From this number of reporting members on, all agents share the rate below. */
-const CROWD_MEMBERS = 64
-/** Two broadcasts a second. Gossip among 10,000 members carries about three. */
-const BROADCAST_MS: Millis = 500
+/** An agent may send this many reports in a row. Beyond that it sends one per backlog, so that flapping delays no other. */
+const BURST_REPORTS = 3
 /** The random delays of all agents let ten times as many report in each such period as in the one before. */
-const DECADE_MS = { urgent: 1_000, idle: 5_000 }
+const DECADE_MS = { first: 1_000, urgent: 1_000, idle: 5_000 }
 
 interface Pending {
   text: string
+  /** `first` has a newly lost role or a recovery, and waits only for its like. `idle` has no failing instance. */
   kind: keyof typeof DECADE_MS
   since: Instant
-  /** In [0, 1). */
+  /** In [0, 1): its place among the agents that start together, and among all while gossip stays crowded. */
   draw: number
+  slot: number
 }
+
+type Outcome = Pick<Assessment, 'failing' | 'lostRoles'>
+const NOTHING: Outcome = { failing: new Set(), lostRoles: [] }
 
 type Deps = LocalContext & { state: LocalState; answers: Pick<Answers, 'outageAt'> }
 
@@ -49,13 +53,16 @@ export class UnsyncedReporter {
   readonly #random: Random
   #phase: 'starting' | 'synced' | 'silent' | 'rejected' = 'starting'
   #announced: string | undefined
-  #announcedAt: Instant = Number.NEGATIVE_INFINITY
+  /** The times of the latest reports, the oldest first. */
+  #announcedAt: Instant[] = Array(BURST_REPORTS).fill(Number.NEGATIVE_INFINITY)
   #pending: Pending | undefined
   /** The local state at the last review. */
   #reviewed = ''
   #reviewAt: Instant = 0
   /** As of the last review. */
-  #assessed: Pick<Assessment, 'failing' | 'lostRoles'> = { failing: new Set(), lostRoles: [] }
+  #assessed = NOTHING
+  /** As of the report that stands. */
+  #reported = NOTHING
   /** The IDs of the instances that may have got an unsynced check since the agent last removed theirs. */
   #suspects: Set<string> | 'all'
   /** The instances that it has reported as failing. The restore of a snapshot can bring their checks back at any time. */
@@ -116,6 +123,7 @@ export class UnsyncedReporter {
     // The last process may have left a record, even if it has left the cluster and this one has no tag.
     if (this.#phase !== 'synced') this.#record({ removals: [], lostRoles: [] })
     this.#phase = 'synced'
+    this.#reported = NOTHING
     this.#pending = undefined
     // Never delayed: a new leader would act on the outdated report.
     if (this.#announced !== undefined) this.#announce(undefined)
@@ -133,13 +141,13 @@ export class UnsyncedReporter {
     this.#reviewed = version
     this.#reviewAt = now + REVIEW_MS
     if (this.#pending === undefined) return
-    const dueAt = this.#dueAt(this.#pending, settings.unsyncedTag)
+    const dueAt = this.#dueAt(now, this.#pending, settings.unsyncedTag)
     if (dueAt === null) {
       // If the others recover, the agents that have waited must not all report at once.
       this.#pending.since = now
       this.#reviewAt = now + IDLE_MS
     } else if (now < dueAt) this.#reviewAt = Math.min(this.#reviewAt, dueAt)
-    else this.#report(now, this.#pending.text)
+    else this.#report(now, this.#pending)
   }
 
   wakeAt(): Instant | null {
@@ -155,7 +163,7 @@ export class UnsyncedReporter {
     assert(this.#phase !== 'synced' || this.#announced === undefined, 'a synced agent has no report')
     if (this.#pending === undefined) return
     assert(this.cannotSync, 'only an agent that cannot sync plans a report')
-    assert(this.#pending.text !== this.#announced, 'a report is not repeated')
+    assert(!this.#isAnnounced(this.#pending.text), 'a report is not repeated')
   }
 
   /**
@@ -204,32 +212,46 @@ export class UnsyncedReporter {
     const assessment = this.assessor.assess()
     const text = encodeUnsyncedReport(assessment, channel.room())
     const mayFail = assessment.failing.size + assessment.perhapsFailing.size > 0
-    const kind = mayFail || this.#announced !== undefined ? 'urgent' : 'idle'
+    const ordinary = mayFail || this.#announced !== undefined ? 'urgent' : 'idle'
+    const kind = goesFirst(this.#reported, assessment) ? 'first' : ordinary
     this.#assessed = { failing: assessment.failing, lostRoles: assessment.lostRoles }
-    if (text === this.#announced) this.#pending = undefined
+    if (this.#isAnnounced(text)) this.#pending = undefined
     else if (this.#pending?.kind === kind) this.#pending.text = text
-    else this.#pending = { text, kind, since: now, draw: this.#random.float() }
+    else {
+      const draw = this.#random.float()
+      this.#pending = { text, kind, since: now, draw, slot: draw }
+    }
+  }
+
+  #isAnnounced(text: string): boolean {
+    return text === this.#announced || withPrecedence(text) === this.#announced
   }
 
   /** When all servers are down, every agent gets here. The few that draw a short delay then hold the others back. */
-  #dueAt({ kind, since, draw }: Pending, channel: UnsyncedChannel): Instant | null {
-    const { alive, unsynced } = channel.members()
-    if (kind === 'idle' && unsynced >= IDLE_MEMBERS_MAX) return null
-    const delayMs =
-      unsynced >= CROWD_MEMBERS ? draw * alive * BROADCAST_MS : DECADE_MS[kind] * Math.log10(1 + draw * alive)
-    return Math.max(since + delayMs + (kind === 'idle' ? IDLE_MS : 0), this.#announcedAt + unsynced * BROADCAST_MS)
+  #dueAt(now: Instant, pending: Pending, { traffic }: UnsyncedChannel): Instant | null {
+    const { kind } = pending
+    if (kind === 'idle' && traffic.unsynced >= IDLE_MEMBERS_MAX) return null
+    const since = pending.since + (kind === 'idle' ? IDLE_MS : 0)
+    const lane = kind === 'first' ? 'first' : 'all'
+    const calmAt = traffic.calmAt(lane)
+    // Those with the short delays have gone. Without new ones, the rest would all follow at once.
+    if (calmAt > now) pending.draw = this.#random.float()
+    const afterCrowd = Math.max(since, calmAt) + DECADE_MS[kind] * Math.log10(1 + pending.draw * traffic.alive())
+    const inCrowd = calmAt > since ? since + pending.slot * traffic.alive() * BROADCAST_MS : afterCrowd
+    return Math.max(Math.min(afterCrowd, inCrowd), this.#announcedAt[0]! + traffic.backlogMs(now, lane) * BURST_REPORTS)
   }
 
-  #report(now: Instant, text: string): void {
+  #report(now: Instant, { text, kind }: Pending): void {
     const instances = [...this.#assessed.failing].slice(0, 10).join(' ')
     const message = 'Agent cannot sync with the catalog, and reports its failing instances by gossip'
     this.#deps.log('warn', message, { instances }, 'anti_entropy')
     this.#suspects = 'all'
     for (const id of this.#assessed.failing) this.#everReported.add(id)
     this.#record({ removals: this.#removals(), lostRoles: this.#assessed.lostRoles })
-    this.#announcedAt = now
+    this.#announcedAt = [...this.#announcedAt.slice(1), now]
+    this.#reported = this.#assessed
     this.#pending = undefined
-    this.#announce(text)
+    this.#announce(kind === 'first' ? withPrecedence(text) : text)
   }
 
   #announce(text: string | undefined): void {
@@ -250,4 +272,10 @@ export class UnsyncedReporter {
       return { id, name, token: registrationToken(entry, settings.tokens) }
     })
   }
+}
+
+/** A second primary does the most harm, and next an instance that is kept out by nothing but an outdated report. */
+function goesFirst(before: Outcome, { failing, lostRoles }: Outcome): boolean {
+  const known = new Set(before.lostRoles.map(({ id }) => id))
+  return lostRoles.some(({ id }) => !known.has(id)) || [...before.failing].some((id) => !failing.has(id))
 }

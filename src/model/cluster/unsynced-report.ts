@@ -59,7 +59,8 @@ const HASH_DIGITS = 5
 const BITS_PER_STATEMENT = 24
 const BITS_PER_STATEMENT_MIN = 2
 const PROBES_MAX = 9
-const OMITTED_MAX = 99_999
+/** One digit is left for `withPrecedence`. */
+const OMITTED_MAX = 9_999
 /** The fields are the version, the number of omitted instances, the list, the filter's probes and the filter. */
 const FORMAT = /^1:(\d{1,5}):((?:[\w-]{5}){0,102}):(\d):([\w-]{0,512})$/
 const FRAME_LENGTH = '1:99999::9:'.length
@@ -101,6 +102,10 @@ export function decodeUnsyncedReport(text: string | undefined): UnsyncedReport |
 export function cannotSync(tags: Readonly<Record<string, string>>): boolean {
   return FORMAT.test(tags[UNSYNCED_TAG] ?? '')
 }
+
+/** Marks a report that has gone ahead of others. The mark is a leading zero, which takes no room and changes no meaning. */
+export const withPrecedence = (text: string): string => text.replace(':', ':0')
+export const hasPrecedence = (text: string): boolean => /^1:0\d/.test(text)
 
 function encodeFilter(held: readonly string[], room: number): string {
   const count = Math.max(1, held.length)

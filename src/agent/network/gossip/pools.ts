@@ -238,7 +238,7 @@ export async function openPools(
     },
     ...events.subscriptions,
     setTags,
-    unsyncedTag: unsyncedTag.on(lan, events.subscriptions),
+    unsyncedTag: unsyncedTag.on(host, lan, events.subscriptions),
     setBuildSuffix: (suffix) =>
       setTags({ build: suffix === null ? lanTags.build! : lanTags.build!.replace(':', `+${suffix}:`) }),
     announceLeader() {

@@ -1,7 +1,9 @@
 /** Carries the reports of an agent that cannot sync (core/local/unsynced-reporter.ts) in the LAN's tags. */
 import type { CarryOver } from '../../../base/carry-over.ts'
 import type { UnsyncedChannel } from '../../../core/local/messages.ts'
-import { cannotSync, STARTING } from '../../../model/cluster/unsynced-report.ts'
+import { UnsyncedTraffic } from '../../../core/local/unsynced-traffic.ts'
+import type { Host } from '../../../host/host.ts'
+import { STARTING } from '../../../model/cluster/unsynced-report.ts'
 import type { GossipPool } from './gossip.ts'
 import type { PoolSubscriptions } from './pool-events.ts'
 
@@ -20,16 +22,17 @@ export class OwnUnsyncedTag {
     this.#text = this.initial
   }
 
-  on(lan: Pick<GossipPool, 'serf' | 'setUnsyncedTag'>, { onMember }: Pick<PoolSubscriptions, 'onMember'>): UnsyncedTag {
-    const unsynced = new Set<string>()
-    onMember('lan', (_, { name, status, tags }) => {
-      if (status === 'alive' && cannotSync(tags)) unsynced.add(name)
-      else unsynced.delete(name)
-    })
+  on(
+    host: Pick<Host, 'now'>,
+    lan: Pick<GossipPool, 'serf' | 'setUnsyncedTag'>,
+    { onMember }: Pick<PoolSubscriptions, 'onMember'>,
+  ): UnsyncedTag {
+    const traffic = new UnsyncedTraffic(() => lan.serf.roster.upCount)
+    onMember('lan', (event, member) => traffic.observe(host.now(), member, event === 'update'))
     return {
       initial: this.initial,
       room: () => lan.serf.unsyncedTagRoom(),
-      members: () => ({ alive: lan.serf.roster.upCount, unsynced: unsynced.size }),
+      traffic,
       announce: (text) => {
         this.#text = text
         lan.setUnsyncedTag(text)
