@@ -142,11 +142,9 @@ export class UnsyncedReporter {
     this.#reviewAt = now + REVIEW_MS
     if (this.#pending === undefined) return
     const dueAt = this.#dueAt(now, this.#pending, settings.unsyncedTag)
-    if (dueAt === null) {
-      // If the others recover, the agents that have waited must not all report at once.
-      this.#pending.since = now
-      this.#reviewAt = now + IDLE_MS
-    } else if (now < dueAt) this.#reviewAt = Math.min(this.#reviewAt, dueAt)
+    // If the others recover, the agents that have waited must not all report at once.
+    if (dueAt === null) this.#pending.since = now
+    else if (now < dueAt) this.#reviewAt = Math.min(this.#reviewAt, dueAt)
     else this.#report(now, this.#pending)
   }
 

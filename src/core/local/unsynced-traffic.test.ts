@@ -90,6 +90,13 @@ test('among 1,000 agents, a lost role and a recovery go first, and reports that 
   crowd.run(600_000).reports(range(100, 120), fails('api'), REPORT_MS)
 })
 
+test('an agent that has stayed silent for the others reports its first failure at once', () => {
+  const crowd = new Crowd(40).run(60_000)
+  const silent = range(0, 40).filter((agent) => !crowd.sent.some((each) => each.agent === agent))
+  assert.ok(silent.length > 10)
+  for (const agent of silent) crowd.reports([agent], losesRole, 3000)
+})
+
 test('50 flapping agents share the rate of gossip, and do not delay another', () => {
   const crowd = new Crowd(51, { members: 1000 })
   for (let second = 0; second < 300; second++) {
