@@ -81,6 +81,8 @@ export const FEATURES = {
   'renewal-batches': { title: 'batches of lease renewals', level: 12 },
   /** Never refused: an agent removes its unsynced checks itself instead (core/local/unsynced-reporter.ts). */
   'unsynced-reports': { title: 'unsynced reports', level: 12 },
+  /** Never refused: the leader names none instead, since an earlier one would leave them outdated (core/leader/unsynced.ts). */
+  'unsynced-causes': { title: 'causes of unsynced checks', level: 14 },
   /** Consul 1.16 has them. A server without them rejects the log entry that the others apply. */
   'template-conditions': { title: 'conditions in query templates', consul: [1, 9], level: 14 },
   /** Never refused: a new drain replaces all with its author and token instead (core/store/catalog/drains.ts). */

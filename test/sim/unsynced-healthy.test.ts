@@ -259,3 +259,60 @@ test('many instances that die in maintenance leave room in the report for the ot
     await dc.atHost('PUT /v1/agent/check/pass/web')
     await dc.becomes('web', true)
   }))
+
+/** @returns whether the query has `web`, at another agent and at its own */
+async function queryIgnoring(dc: Cluster, ...IgnoreCheckIDs: string[]) {
+  const Name = `q${IgnoreCheckIDs.join('').replace(/\W|_/g, '')}`
+  await dc.json('POST /v1/query', { Name, Service: { Service: 'web', IgnoreCheckIDs } })
+  const has = async (at: Cluster['host']) => (await dc.resolve(`${Name}.query.consul`, at, 5000))?.length === 1
+  await dc.until('the query', () => has(dc.host))
+  return async () => [await has(dc.client), await has(dc.host)].join()
+}
+const [IN, OUT] = ['true,true', 'false,false']
+
+test('a prepared query keeps an instance for as long as it ignores all the checks that fail during a cut', () =>
+  withHost({ agent: ROOT, default: ROOT }, nodeCheck('1h'), async (dc) => {
+    await dc.register('web')
+    await dc.atHost('PUT /v1/agent/check/register', { ...OTHER_CHECK, Status: 'passing' })
+    const queries = [
+      await queryIgnoring(dc, 'disk'),
+      await queryIgnoring(dc, 'other', 'web'),
+      await queryIgnoring(dc, 'disk', 'other'),
+      await queryIgnoring(dc, '_node_maintenance', '_service_maintenance:web'),
+    ]
+    async function after(request: string, expected: string[]): Promise<void> {
+      await Promise.all([dc.atHost(`PUT /v1/agent/${request}`), dc.sleep(10_000)])
+      assert.deepEqual(await Promise.all(queries.map((query) => query())), expected, request)
+      assert.equal(await dc.resolves('web'), false)
+    }
+    dc.cut([dc.host], dc.servers, RPC)
+    await after('check/fail/disk', [IN, OUT, IN, OUT])
+    await after('check/fail/other', [OUT, OUT, IN, OUT])
+    await after('check/fail/web', [OUT, OUT, OUT, OUT])
+    await after('check/pass/disk', [OUT, IN, OUT, OUT])
+    await after('service/maintenance/web?enable=true', [OUT, OUT, OUT, OUT])
+    await after('check/pass/web', [OUT, OUT, OUT, OUT])
+    await after('check/pass/other', [OUT, OUT, OUT, IN])
+    await after('maintenance?enable=true', [OUT, OUT, OUT, IN])
+    await after('service/deregister/web', [OUT, OUT, OUT, OUT])
+  }))
+
+test('an ignored check covers no lost role and no new check, and stays ignored through a restart', () =>
+  withHost({ agent: ROOT, default: ROOT }, {}, async (dc) => {
+    await dc.register('web', ['primary'])
+    const query = await queryIgnoring(dc, 'web')
+    const has = async () => (await query()).startsWith('true')
+    const becomes = async (expected: boolean, change: Promise<void>) => {
+      await Promise.all([change, dc.sleep(10_000)])
+      assert.equal(await has(), expected)
+    }
+    dc.cut([dc.host], dc.servers, RPC)
+    await becomes(true, dc.atHost('PUT /v1/agent/check/fail/web'))
+    await dc.atHost('PUT /v1/agent/check/register', OTHER_CHECK)
+    await becomes(false, dc.atHost('PUT /v1/agent/check/fail/other'))
+    await becomes(true, dc.atHost('PUT /v1/agent/check/deregister/other'))
+    const Check = { CheckID: 'web', TTL: '1h', Status: 'critical' }
+    await becomes(false, dc.register('web', [], { Check }))
+    await becomes(true, dc.register('web', ['primary'], { Check }))
+    await becomes(true, dc.restartHost())
+  }))

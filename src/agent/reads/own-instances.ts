@@ -64,6 +64,7 @@ function ruleOf(method: Method, args: ReadArgs, result: Result, from: ReplySourc
   const isPrepared = method === 'PreparedQuery.Execute'
   return {
     onlyPassing,
+    ignoredCheckIds: result.IgnoreCheckIDs ?? [],
     tags: isPrepared || Filter.includes('Tags') ? 'any' : (tagsOf(args) ?? []),
     selectsStatus: Filter !== '' || State !== 'any',
     isOutOfTouch: isPrepared || from === 'last-known' || !isCurrent(result),

@@ -5,9 +5,9 @@ import { test } from 'node:test'
 import { checked } from '../../../test/support/checked.ts'
 import { aRegistration, aService } from '../../../test/support/cluster.ts'
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
-import { SERF_HEALTH } from '../../model/catalog/health.ts'
+import { NO_CHECK, SERF_HEALTH } from '../../model/catalog/health.ts'
 import { sentBy } from '../../model/catalog/sender.ts'
-import { unsyncedCheckId } from '../../model/catalog/unsynced-check.ts'
+import { causesOf, unsyncedCheckId } from '../../model/catalog/unsynced-check.ts'
 import { STARTING, shortHash, statements, UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
 import type { Command } from '../../model/command.ts'
 import type { MemberEventKind, SerfMember } from '../gossip/roster.ts'
@@ -29,6 +29,7 @@ class Server {
   readonly errors: string[] = []
   readonly core: Nodes
   refuses = (_name: string) => false
+  isUpgraded = true
   lookups = 0
   now = 0
 
@@ -37,7 +38,13 @@ class Server {
       this.lookups += 1
       return this.members.has(name) ? [this.members.get(name)!] : []
     }
-    const sources = { named, reportedGoneAt: () => undefined, isPeer: () => false, isCaughtUp: () => true }
+    const sources = {
+      named,
+      reportedGoneAt: () => undefined,
+      isPeer: () => false,
+      isCaughtUp: () => true,
+      serversUpdateCauses: () => this.isUpgraded,
+    }
     this.core = checked(new Nodes(0, { ...sources, store: this.store }, { nodeName: 's1', datacenter: 'dc1' }, 30_000))
     this.store.onCommit((commit) => {
       for (const input of changedNodes(commit)) this.core.step(this.now, input)
@@ -328,4 +335,39 @@ test('a forged report that refutes everything leaves the node and the service co
   announce('1:0::9:AAAA')
   assert.deepEqual(checksAt(21_000), [unsyncedCheckId('excluded', 'web')])
   assert.equal(server.serfHealth('a')!.Status, 'passing')
+})
+
+test('an unsynced check names its causes only if the report has them all, and no server would leave them outdated', () => {
+  const { server, announce, checksAt } = withAgent()
+  const Checks = ['x', 'y'].map((CheckID) => ({ ...NO_CHECK, Node: 'a', CheckID, Status: 'passing', ServiceID: 'web' }))
+  server.register('a', { ID, Checks })
+  const causesAfter = (...listed: string[]) => {
+    announce(`1:0:${[statements.notCritical('web'), ...listed].map(shortHash).join('')}:0:`)
+    assert.deepEqual(checksAt(server.now + 20_000), [FAILING])
+    return causesOf(server.store.read((txn) => txn.get('checks', checkKey('a', FAILING)))!)
+  }
+  const [x, y] = [statements.cause('web', 'x', 'critical', 2), statements.cause('web', 'y', 'critical', 2)]
+  assert.deepEqual([causesAfter(x, y), causesAfter(x), causesAfter()], [['x', 'y'], undefined, undefined])
+  server.isUpgraded = false
+  assert.equal(causesAfter(x, y), undefined)
+})
+
+test('the return of an agent, and each sync beside a report, compare an instance only a few times', (t) => {
+  const { server, announce, checksAt } = withAgent()
+  const ids = Array.from({ length: 1000 }, (_, i) => `s${i}`)
+  const sync = (id: string, Status: string) => {
+    const Checks = [{ ...NO_CHECK, Node: 'a', CheckID: id, ServiceID: id, Status }]
+    server.register('a', { ...LIKE_A_SYNC, Service: aService({ ID: id, Service: id }), Checks })
+    server.runTo(server.now + 1)
+  }
+  for (const id of ids) sync(id, 'passing')
+  server.runTo(40_000)
+  announce(undefined, 'failed')
+  const { mock } = t.mock.method(statements, 'registered')
+  announce(`1:0:${shortHash(statements.inService(''))}:0:`, 'join')
+  assert.equal(checksAt(41_000).length, ids.length + 1)
+  for (const id of ids.slice(0, 100)) sync(id, 'critical')
+  announce(undefined)
+  assert.deepEqual(checksAt(45_000), [])
+  assert.ok(mock.callCount() >= ids.length && mock.callCount() <= 3 * ids.length, `${mock.callCount()} comparisons`)
 })

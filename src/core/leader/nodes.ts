@@ -43,7 +43,7 @@ import {
   reconcileUnknown,
   type Verdict,
 } from './reconcile.ts'
-import { RecentSyncs, reconcileUnsynced } from './unsynced.ts'
+import { RecentSyncs, reconcileUnsynced, Uncompared } from './unsynced.ts'
 
 /** A scan repairs what others have written to a member's node. */
 const SCAN_MS: Millis = 60_000
@@ -79,6 +79,8 @@ export interface NodeSources {
   isPeer(id: string): boolean
   /** Whether this server has the cluster's state. */
   isCaughtUp(): boolean
+  /** Whether every server would keep the causes of an unsynced check current. */
+  serversUpdateCauses(): boolean
 }
 
 export type NodesInput =
@@ -118,6 +120,7 @@ interface Entry {
   write: 'none' | 'complete' | 'partial' | 'outdated'
   /** Consecutive failed writes. */
   failures: number
+  readonly uncompared: Uncompared
 }
 
 /**
@@ -261,6 +264,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     entry.state = event === 'leave' || event === 'reap' ? { kind: 'left', until: this.#now + LEAVE_MS } : MEMBER
     entry.event = event
     entry.failures = 0
+    entry.uncompared.addAll()
     this.#compare(entry)
     const other = this.#otherName(member)
     if (other === undefined) return
@@ -275,7 +279,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     if (members.length > 0) {
       const tag = members.find(({ status }) => status === 'alive')?.tags[UNSYNCED_TAG]
       if (instance !== undefined) this.#syncs.add(this.#now, name, instance, tag)
-      if (instance !== undefined && tag !== undefined && this.#isLeading) this.#schedule(this.#entryOf(name), this.#now)
+      if (instance !== undefined && tag !== undefined && this.#isLeading) this.#onSync(name, instance)
       const isGone = members.every(({ status }) => status !== 'alive')
       if (this.#isLeading && isGone) this.#onLateCommit(name, members, syncedBy !== undefined)
     } else if (this.#isLeading || !this.#read((txn) => isSeenAlive(txn, name)))
@@ -285,6 +289,14 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
       const entry = this.#entries.get(fold(name))
       if (entry !== undefined) this.#forget(entry)
     }
+  }
+
+  #onSync(name: string, instance: string): void {
+    const isSettled = !this.#entries.has(fold(name))
+    const entry = this.#entryOf(name)
+    if (isSettled) entry.uncompared.allAt = undefined
+    entry.uncompared.add(instance)
+    this.#schedule(entry, this.#now)
   }
 
   /** The node of a member that is gone was written: by its agent's last syncs, or by its first after a restart. */
@@ -308,6 +320,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
       if (isMember) this.#compare(this.#entryOf(name))
       return
     }
+    entry.uncompared.addAll()
     // Any other entry is waiting for something: a write, a backoff or an agent's gossip.
     if (entry.state.kind === 'unknown' && entry.write === 'none' && entry.failures === 0) this.#compare(entry)
   }
@@ -382,7 +395,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     this.#effects.push({ kind: 'write', name: entry.name, command: found.command })
   }
 
-  #decide(txn: ReadTxn, { name, state, event, failures }: Entry): Decision {
+  #decide(txn: ReadTxn, { name, state, event, failures, uncompared }: Entry): Decision {
     if (state.kind === 'unknown')
       return { found: reconcileUnknown(txn, name, this.#verdict(txn, name, state), this.#sources.isPeer, this.#self) }
     const members = this.#sources.named(name)
@@ -396,12 +409,14 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     const node = reconcileNode(txn, name, members.map(gossipMember), this.#self, event === 'join' ? name : undefined)
     const alive = members.find(({ status }) => status === 'alive')
     if (alive === undefined) return { found: node }
-    const { datacenter } = this.#self
-    const { write, reviewAt } = reconcileUnsynced(txn, alive, { now: this.#now, syncs: this.#syncs, datacenter })
+    const { serversUpdateCauses: namesCauses } = this.#sources
+    const context = { now: this.#now, syncs: this.#syncs, datacenter: this.#self.datacenter, namesCauses }
+    const write = reconcileUnsynced(txn, alive, uncompared, context)
     const [inChecks, inNode] = [write !== undefined, node?.command !== undefined]
     const hasReport = alive.tags[UNSYNCED_TAG] !== undefined
     const part = decide(FIRST_WRITE, { inChecks, inNode, hasReport, keepsFailing })
-    return { found: part === 'checks' ? write : node, isPartial: part !== undefined, reviewAt }
+    if (part === 'node') uncompared.addAll()
+    return { found: part === 'checks' ? write : node, isPartial: part !== undefined, reviewAt: uncompared.allAt }
   }
 
   /**
@@ -421,6 +436,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     const { write } = entry
     entry.write = 'none'
     this.#writes -= 1
+    if (failure !== undefined) entry.uncompared.addAll()
     if (!this.#isLeading) {
       if (entry.state.kind !== 'unknown') this.#forget(entry)
     } else if (write === 'outdated') this.#compare(entry)
@@ -457,7 +473,14 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
 
   #entryOf(name: string): Entry {
     const key = fold(name)
-    const entry = this.#entries.get(key) ?? { name, state: MEMBER, event: undefined, write: 'none', failures: 0 }
+    const entry = this.#entries.get(key) ?? {
+      name,
+      state: MEMBER,
+      event: undefined,
+      write: 'none',
+      failures: 0,
+      uncompared: new Uncompared(),
+    }
     this.#entries.set(key, entry)
     return entry
   }
@@ -467,6 +490,7 @@ export class Nodes implements Core<NodesInput, NodesEffect> {
     this.#due.delete(entry)
     entry.state = MEMBER
     entry.event = undefined
+    entry.uncompared.addAll()
     if (entry.write === 'none') this.#entries.delete(fold(entry.name))
     else entry.write = 'outdated'
   }

@@ -78,10 +78,11 @@ export function nodeReportedOf(
   checkIds: readonly string[],
   catalog: Situation['catalog'],
 ): NodeReported {
+  const { isInMaintenance, health } = ownHealthOf(report, '', checkIds)
   const mayBeListedAsPassing = checkIds.length > 0 && catalog === 'passing'
   return {
-    isInMaintenance: catalog !== 'maintenance' && report.refutes(statements.inService('')),
-    health: mayBeListedAsPassing ? healthIn(report, report.refutes, '', checkIds) : 'fine',
+    isInMaintenance: catalog !== 'maintenance' && isInMaintenance,
+    health: mayBeListedAsPassing ? health : 'fine',
   }
 }
 
@@ -92,21 +93,31 @@ export function reportedOf(
   checkIds: readonly string[],
   ofNode: NodeReported,
 ): Reported {
-  const { refutes, lists } = report
+  const { refutes } = report
   const { ID } = service
-  // The filter refutes everything about a row that is not the agent's, so it counts only if a sync would remove that.
-  const denies = refutes(statements.keepsUnknownRows) ? refutes : lists
+  const own = ownHealthOf(report, ID, checkIds)
   const registered = statements.registered(ID, service.Service)
   const isUnknown = refutes(registered)
   const registration = isUnknown ? 'unknown' : 'held'
   const ofUnknown = isUnknown && refutes(statements.knowsCatalog) ? 'unchecked' : 'fine'
-  const healths = [ofNode.health, ofUnknown, healthIn(report, denies, ID, checkIds)]
+  const healths = [ofNode.health, ofUnknown, own.health]
   return {
-    registration: denies(registered) ? 'denied' : registration,
-    isInMaintenance: denies(statements.inService(ID)) || ofNode.isInMaintenance,
+    registration: denialsOf(report, ID)(registered) ? 'denied' : registration,
+    isInMaintenance: own.isInMaintenance || ofNode.isInMaintenance,
     role: isUnknown ? 'held' : roleIn(report, service),
     health: WORST_FIRST.find((health) => healths.includes(health)) ?? 'fine',
   }
+}
+
+/** Of an instance without its node, or for "" of the node. */
+export function ownHealthOf(report: UnsyncedReport, id: string, checkIds: readonly string[]): NodeReported {
+  const denies = denialsOf(report, id)
+  return { isInMaintenance: denies(statements.inService(id)), health: healthIn(report, denies, id, checkIds) }
+}
+
+/** The filter refutes everything about a row that is not the agent's, so it counts only if a sync would remove that. */
+function denialsOf({ refutes, lists }: UnsyncedReport, id: string): (statement: string) => boolean {
+  return id === '' || refutes(statements.keepsUnknownRows) ? refutes : lists
 }
 
 function healthIn(

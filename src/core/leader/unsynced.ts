@@ -13,34 +13,31 @@ import {
   SERVICE_MAINTENANCE_PREFIX,
 } from '../../model/catalog/health.ts'
 import {
+  causesOf,
   LOST_TAG,
   UNSYNCED_KINDS,
   UNSYNCED_PREFIXES,
   type UnsyncedKind,
   unsyncedCheckId,
   unsyncedKindOf,
+  withCauses,
 } from '../../model/catalog/unsynced-check.ts'
 import { decodeUnsyncedReport, STARTING, statements, UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
 import type { Command } from '../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
-import { checkKey, nodeKey, nodePrefix, nodeServicePrefix } from '../store/engine/tables.ts'
+import { checkKey, nodeKey, nodePrefix, nodeServicePrefix, serviceKey } from '../store/engine/tables.ts'
 import type { GossipMember, Reconciliation } from './reconcile.ts'
-import {
-  AT_START,
-  decideOutcome,
-  nodeReportedOf,
-  type Outcome,
-  type Reason,
-  reportedOf,
-  type Situation,
-} from './unsynced-rules.ts'
+import { causesFor, faultsOf, NOT_CHECKED } from './unsynced-causes.ts'
+import { AT_START, decideOutcome, nodeReportedOf, type Reason, reportedOf, type Situation } from './unsynced-rules.ts'
 
 const OPS_MAX = 128
 /** An agent reports no sooner than 3 s after a sync, so a report that arrives within this time was sent before it. */
 const IN_FLIGHT_MS: Millis = 2_000
 /** A report that has not changed this long after a sync is current: the agent has missed the reply. */
 const OUTDATED_MS: Millis = 15_000
+/** The checks that wait for such times are added together, since each review compares the whole node. */
+const REVIEW_MS_MIN: Millis = 500
 
 const REASONS = {
   deregistered: ['excluded', 'The instance is deregistered'],
@@ -73,76 +70,136 @@ export class RecentSyncs {
   }
 }
 
-export interface UnsyncedChanges {
-  write?: Reconciliation
-  /** Set if a check must wait until then. */
-  reviewAt?: Instant
+/**
+ * The instances of one node that the leader has yet to compare with its report. A sync concerns only its own instance,
+ * and a write covers only some, so comparing all of them each time would take quadratic time.
+ */
+export class Uncompared {
+  /** When all are due. */
+  allAt: Instant | undefined = Number.NEGATIVE_INFINITY
+  /** Folded. */
+  readonly ids = new Set<string>()
+
+  addAll(at: Instant = Number.NEGATIVE_INFINITY): void {
+    this.allAt = Math.min(at, this.allAt ?? at)
+  }
+
+  /** @param id "" for the node, whose checks count for all */
+  add(id: string): void {
+    if (id === '') this.addAll()
+    else this.ids.add(fold(id))
+  }
 }
 
 type Member = Pick<GossipMember, 'name' | 'tags'>
 
+export interface UnsyncedContext {
+  now: Instant
+  syncs: RecentSyncs
+  datacenter: string
+  /** Whether any leader would keep the causes of an unsynced check current. */
+  namesCauses(): boolean
+}
+
+/**
+ * Takes instances from `uncompared` until a write is full. If a check must wait, all are due again then.
+ * @returns undefined only if none is left
+ */
 export function reconcileUnsynced(
   txn: ReadTxn,
   member: Member,
-  { now, syncs, datacenter }: { now: Instant; syncs: RecentSyncs; datacenter: string },
-): UnsyncedChanges {
+  uncompared: Uncompared,
+  { now, syncs, datacenter, namesCauses }: UnsyncedContext,
+): Reconciliation | undefined {
   const { name, tags } = member
   const tag = tags[UNSYNCED_TAG] ?? ''
-  const added: HealthCheck[] = []
-  /** The folded IDs of the checks that stay. */
-  const kept = new Set<string>()
-  const changes: UnsyncedChanges = {}
-  for (const [id, situation] of situationsOf(txn, member)) {
-    let outcome: Outcome = decideOutcome(situation)
-    if (outcome !== 'keep' && outcome !== 'remove') {
-      const [kind] = REASONS[outcome]
-      const trustedAt = Math.max(syncs.trustedAt(name, id, tag), syncs.trustedAt(name, '', tag))
-      // A write from before a partition may arrive after it. A check takes nothing from a node that is still failed.
-      const isTrusted = trustedAt <= now || (situation.isReturning && outcome !== 'unchecked')
-      if (hasCheck(txn, name, kind, id)) kept.add(fold(unsyncedCheckId(kind, id)))
-      else if (isTrusted) added.push(checkOf(name, id, outcome))
-      else {
-        outcome = 'keep'
-        changes.reviewAt = Math.min(trustedAt, changes.reviewAt ?? trustedAt)
-      }
-    }
-    if (outcome === 'keep') for (const kind of UNSYNCED_KINDS) kept.add(fold(unsyncedCheckId(kind, id)))
+  const judge = judgeOf(txn, member, namesCauses)
+  if (uncompared.allAt !== undefined && uncompared.allAt <= now) {
+    uncompared.allAt = undefined
+    if (judge !== undefined)
+      for (const { Service } of txn.prefix('services', nodePrefix(name))) uncompared.add(Service.ID)
+    for (const prefix of Object.values(UNSYNCED_PREFIXES))
+      for (const { CheckID } of txn.prefix('checks', checkKey(name, prefix)))
+        uncompared.ids.add(fold(CheckID).slice(prefix.length))
   }
-  const existing = UNSYNCED_KINDS.flatMap((kind) => [...txn.prefix('checks', checkKey(name, UNSYNCED_PREFIXES[kind]))])
-  const removed = existing.filter(({ CheckID }) => !kept.has(fold(CheckID)))
-  const write = writeOf(name, added, removed, datacenter)
-  return write === undefined ? changes : { ...changes, write }
+  const added: HealthCheck[] = []
+  const removed: HealthCheck[] = []
+  for (const id of uncompared.ids) {
+    if (added.length + removed.length + UNSYNCED_KINDS.length > OPS_MAX) break
+    uncompared.ids.delete(id)
+    const existing = UNSYNCED_KINDS.flatMap(
+      (kind) => txn.get('checks', checkKey(name, unsyncedCheckId(kind, id))) ?? [],
+    )
+    const { wanted, isUrgent } = judge?.(id, existing) ?? NO_CHECKS
+    const changed = wanted.filter(
+      (check) => !existing.some((row) => isSameRow(row, check) && row.Output === check.Output),
+    )
+    const trustedAt = Math.max(syncs.trustedAt(name, id, tag), syncs.trustedAt(name, '', tag))
+    if (changed.length > 0 && trustedAt > now && !isUrgent) uncompared.addAll(Math.max(trustedAt, now + REVIEW_MS_MIN))
+    else {
+      added.push(...changed)
+      removed.push(...existing.filter((row) => !wanted.some((check) => isSameRow(row, check))))
+    }
+  }
+  return writeOf(name, added, removed, datacenter)
 }
 
-/** By service ID. It yields nothing for a member that can sync. */
-function* situationsOf(txn: ReadTxn, { name, tags }: Member): Iterable<[string, Situation]> {
+interface Judgement {
+  /** The unsynced checks that the instance should have. */
+  wanted: readonly HealthCheck[]
+  /** Whether the report counts even right after a sync. */
+  isUrgent: boolean
+}
+const NO_CHECKS: Judgement = { wanted: [], isUrgent: false }
+
+/** @param existing the instance's unsynced checks, in the order of `UNSYNCED_KINDS` */
+type Judge = (serviceId: string, existing: readonly HealthCheck[]) => Judgement
+
+/** @returns undefined for a member that can sync */
+function judgeOf(txn: ReadTxn, { name, tags }: Member, namesCauses: () => boolean): Judge | undefined {
   const report = decodeUnsyncedReport(tags[UNSYNCED_TAG])
-  if (report === undefined && tags[UNSYNCED_TAG] !== STARTING) return
+  if (report === undefined && tags[UNSYNCED_TAG] !== STARTING) return undefined
   // The rows of the name's former owner are none of this agent's business.
-  if (txn.get('nodes', nodeKey(name))?.ID !== tags.id) return
+  if (txn.get('nodes', nodeKey(name))?.ID !== tags.id) return undefined
   const isReturning = txn.get('checks', checkKey(name, SERF_HEALTH))?.Status === 'critical'
   const isReportPartial = report !== undefined && report.omitted > 0
   const nodeChecks = syncedChecks(txn, name, '')
   const ofNode = report === undefined ? AT_START : nodeReportedOf(report, idsOf(nodeChecks), statusOf(nodeChecks))
-  for (const { Service } of txn.prefix('services', nodePrefix(name))) {
-    const { ID } = Service
-    if (ID === 'consul') continue
-    const checks = syncedChecks(txn, name, ID)
-    const reported = report === undefined ? AT_START : reportedOf(report, Service, idsOf(checks), ofNode)
-    const catalog = statusOf(checks)
-    const existing = UNSYNCED_KINDS.findLast((kind) => hasCheck(txn, name, kind, ID)) ?? 'none'
-    const hasUnsyncedFailure = checks.some(
-      ({ CheckID, Status }) => Status !== 'critical' && report?.lists(statements.checkPasses(CheckID)),
-    )
-    yield [ID, { ...reported, catalog, hasUnsyncedFailure, existing, isReturning, isReportPartial }]
+  const faults = (owner: string, checks: HealthCheck[]) =>
+    report ? faultsOf(report, owner, idsOf(checks)) : NOT_CHECKED
+  const isNodeOut = ofNode.isInMaintenance || ofNode.health !== 'fine'
+  const nodeFaults = isNodeOut ? [faults('', nodeChecks)] : []
+  const isNaming = namesCauses()
+  return (id, existing) => {
+    const service = txn.get('services', serviceKey(name, id))?.Service
+    if (service === undefined || service.ID === 'consul') return NO_CHECKS
+    const checks = syncedChecks(txn, name, id)
+    const last = existing.at(-1)
+    const situation: Situation = {
+      ...(report === undefined ? AT_START : reportedOf(report, service, idsOf(checks), ofNode)),
+      catalog: statusOf(checks),
+      hasUnsyncedFailure: checks.some(
+        ({ CheckID, Status }) => Status !== 'critical' && report?.lists(statements.checkPasses(CheckID)),
+      ),
+      existing: (last && unsyncedKindOf(last.CheckID)) ?? 'none',
+      isReturning,
+      isReportPartial,
+    }
+    const outcome = decideOutcome(situation)
+    if (outcome === 'remove' || (outcome === 'keep' && last === undefined)) return NO_CHECKS
+    const before = last === undefined ? [] : causesOf(last)
+    const causes = isNaming ? causesFor(situation, [...nodeFaults, faults(id, checks)], before) : undefined
+    const rows = outcome === 'keep' ? existing : [checkOf(name, service.ID, outcome)]
+    return {
+      wanted: rows.map((row) => ({ ...row, Output: withCauses(row.Output, causes) })),
+      // A write from before a partition may arrive after it. A check takes nothing from a node that is still failed.
+      isUrgent: isReturning && outcome !== 'unchecked',
+    }
   }
 }
 
 const idsOf = (checks: readonly HealthCheck[]) => checks.map(({ CheckID }) => CheckID)
-
-function hasCheck(txn: ReadTxn, node: string, kind: UnsyncedKind, serviceId: string): boolean {
-  return txn.get('checks', checkKey(node, unsyncedCheckId(kind, serviceId))) !== undefined
-}
+const isSameRow = (a: HealthCheck, b: HealthCheck) => fold(a.CheckID) === fold(b.CheckID)
 
 /** Without the checks that the servers own, which may end at any time. */
 function syncedChecks(txn: ReadTxn, node: string, serviceId: string): HealthCheck[] {
@@ -176,7 +233,7 @@ function writeOf(
 ): Reconciliation | undefined {
   if (added.length + removed.length === 0) return undefined
   const opOf = (Verb: 'set' | 'delete') => (Check: HealthCheck) => ({ ...NO_TXN_OP, Check: { Verb, Check } })
-  const Ops: TxnOp[] = [...added.map(opOf('set')), ...removed.map(opOf('delete'))].slice(0, OPS_MAX)
+  const Ops: TxnOp[] = [...added.map(opOf('set')), ...removed.map(opOf('delete'))]
   const message = added.length > 0 ? 'member has not synced, marking instances critical' : 'removing unsynced checks'
   return { command: { type: 'Txn', body: { Datacenter, Token: '', Ops } }, level: 'info', message, fields: { member } }
 }

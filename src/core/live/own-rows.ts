@@ -14,6 +14,8 @@ import type { ServiceNode } from '../../model/catalog/service.ts'
 export interface OwnRule {
   /** Whether the caller takes a warning for a failure. */
   onlyPassing: boolean
+  /** Those of a prepared query. */
+  ignoredCheckIds: readonly string[]
   /** The tags by which the rows were selected; `any` if that may have been any of theirs. */
   tags: readonly string[] | 'any'
   /** Whether the status of a check may have selected it. */
@@ -124,8 +126,10 @@ export class OwnRows {
 
   /** The checks of the service and of the node by which the caller would reject the instance. */
   #failures(serviceId: string): HealthCheck[] {
-    const failing = [...this.#own.failingChecks(serviceId), ...this.#own.failingChecks('')]
-    return this.#rule.onlyPassing ? failing : failing.filter(({ Status }) => Status === 'critical')
+    const { onlyPassing, ignoredCheckIds } = this.#rule
+    return [...this.#own.failingChecks(serviceId), ...this.#own.failingChecks('')].filter(
+      ({ CheckID, Status }) => (onlyPassing || Status === 'critical') && !ignoredCheckIds.includes(CheckID),
+    )
   }
 }
 

@@ -4,9 +4,9 @@
  */
 import { fold } from '../../base/text/text.ts'
 import type { NodeService, RegisterRequest } from '../../model/catalog/catalog.ts'
-import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
+import { maintenanceCheckId } from '../../model/catalog/health.ts'
 import { isCommonRole } from '../../model/catalog/roles.ts'
-import { type Statements, statements } from '../../model/cluster/unsynced-report.ts'
+import { CAUSES_MAX, type Statements, statements } from '../../model/cluster/unsynced-report.ts'
 import { CRITICAL, severity } from './listed.ts'
 import type { UnsyncedRecord } from './messages.ts'
 import { adoptsTags, conditionalTagsOf, isRole, strictTagsOf, unprobedTags } from './roles.ts'
@@ -31,6 +31,7 @@ const OF_CHECK = { critical: statements.checkPasses, unchecked: statements.check
 const NODE_CHECKS_MAX = 8
 
 export interface Assessment extends Statements {
+  held: string[]
   /** The IDs of the instances that must leave discovery; "" for all of the node. */
   failing: Set<string>
   /** Those of them that have lost a role, with the tags that the catalog may show. */
@@ -68,7 +69,8 @@ export class UnsyncedAssessor {
     this.#hasSynced = true
   }
 
-  assess(): Assessment {
+  /** @param ids of services that the agent has, and "" for the node. `held` is complete only with all of them. */
+  assess(ids: Iterable<string> = ['', ...this.#state.services.keys()]): Assessment {
     const state = this.#state
     const verdicts = new Verdicts(state)
     const held = [
@@ -78,9 +80,10 @@ export class UnsyncedAssessor {
     const findings: Finding[] = []
     const deniedIfListed: string[] = []
     const coveredFailures: string[] = []
+    const causes: string[] = []
     const lostRoles: Assessment['lostRoles'] = []
     const [failing, doubtful, perhapsFailing] = [new Set<string>(), new Set<string>(), new Set<string>()]
-    for (const id of ['', ...state.services.keys()]) {
+    for (const id of ids) {
       const service = state.service(id)
       // Another spelling of the ID has taken its row.
       if (service === undefined && state.serviceIdLike(id) !== undefined) continue
@@ -96,6 +99,7 @@ export class UnsyncedAssessor {
       if (finding?.problem === 'lost-role') lostRoles.push({ id, tags: this.#shownTags(id) })
       const covered = id !== '' && verdict === 'critical' ? this.#coveredFailure(id, verdicts) : undefined
       if (covered !== undefined) coveredFailures.push(statements.checkPasses(covered))
+      if (finding !== undefined || covered !== undefined) causes.push(...this.#causes(id, service, verdicts))
       const hasUnknownRow = service !== undefined && state.listed.isUnknown(id)
       const perhapsListed = this.#mayInheritRows && state.listed.mayHaveUnknownChecks(id) ? ofUnlisted : []
       if (perhapsListed.some((check) => check.verdict === 'critical')) perhapsFailing.add(id)
@@ -108,11 +112,29 @@ export class UnsyncedAssessor {
       denied: denied.map((each) => each.denied),
       // Those instances are out already, so they must neither displace another nor make the report partial.
       deniedIfListed: [...deniedIfListed, ...coveredFailures],
+      causes,
       failing,
       lostRoles,
       doubtful,
       perhapsFailing,
     }
+  }
+
+  /** Names the checks that keep an instance out, unless something else does too. A prepared query may ignore them. */
+  #causes(id: string, service: NodeService | undefined, verdicts: Verdicts): string[] {
+    const state = this.#state
+    const isAsListed = service !== undefined && !this.#isRenamed(service) && this.#lostRoles(service).length === 0
+    if (id !== '' && (!isAsListed || unprobedTags(state, id).length > 0)) return []
+    const found = [...state.checksOf(id)].flatMap((checkId) => {
+      const verdict = verdicts.ofCheck(checkId)
+      return verdict === 'fine' || !checkCounts(state, checkId) ? [] : { checkId, verdict }
+    })
+    if (found.length > CAUSES_MAX) return []
+    return found.map(({ checkId, verdict }) => statements.cause(id, checkId, verdict, found.length))
+  }
+
+  #isRenamed({ ID, Service }: NodeService): boolean {
+    return fold(this.#state.listed.serviceName(ID) ?? Service) !== fold(Service)
   }
 
   /** The critical checks that count only if the catalog has them, which the leader can see. */
@@ -140,9 +162,9 @@ export class UnsyncedAssessor {
   #findingOf(id: string, service: NodeService | undefined, verdict: Verdict, verdicts: Verdicts): Finding | undefined {
     const { listed, services } = this.#state
     const name = listed.serviceName(id) ?? services.get(id)?.service?.Service
-    if (name !== undefined && (service === undefined || fold(name) !== fold(service.Service)))
+    if (name !== undefined && (service === undefined || this.#isRenamed(service)))
       return { problem: 'deregistered', denied: [statements.registered(id, name)] }
-    if (this.#isInMaintenance(id) && listed.check(maintenanceId(id)) === undefined)
+    if (this.#isInMaintenance(id) && listed.check(maintenanceCheckId(id)) === undefined)
       return { problem: 'maintenance', denied: [statements.inService(id)] }
     const lost = service === undefined ? [] : this.#lostRoles(service)
     if (lost.length > 0) return { problem: 'lost-role', denied: [...lost, statements.tagsOverridden(id)] }
@@ -196,7 +218,7 @@ export class UnsyncedAssessor {
   }
 
   #isInMaintenance(id: string): boolean {
-    return this.#state.check(maintenanceId(id)) !== undefined
+    return this.#state.check(maintenanceCheckId(id)) !== undefined
   }
 
   /** A row that someone else has registered on this node counts only if a sync would remove it. */
@@ -215,5 +237,3 @@ export class UnsyncedAssessor {
     return this.#offered.has(fold(id)) || !this.#state.listed.checksOf(id).some((row) => severity(row) === CRITICAL)
   }
 }
-
-const maintenanceId = (id: string) => (id === '' ? NODE_MAINTENANCE : SERVICE_MAINTENANCE_PREFIX + id)

@@ -164,3 +164,26 @@ test('a conditional tag of any name is a role, which is not lost before its firs
   restarted.probe('web\0writer', 'critical')
   assert.equal(isLost(wait(restarted, 2000)[0]), true)
 })
+
+test('beside a dead instance that no token may write, a change of another assesses only a few instances', (t) => {
+  const agent = synced(300)
+  const denying = (change: () => Harness) => {
+    change()
+    for (let call = agent.calls.shift(); call !== undefined; call = agent.calls.shift()) {
+      if (!/"(web|other-7)"/.test(JSON.stringify(call.args))) agent.respond(call)
+      else agent.step({ kind: 'failed', id: call.id, code: 'acl-not-found', message: 'ACL not found' })
+    }
+    return wait(agent, 2000)
+  }
+  const set = (id: string, status: string) =>
+    denying(() => agent.request({ kind: 'update-check', id, status, output: '', date: 0 }))
+  const refuted = ([text]: string[]) =>
+    ['web', 'other-1', 'other-7'].filter((id) => decodeUnsyncedReport(text)!.refutes(statements.notCritical(id)))
+  assert.deepEqual(refuted(set('web', 'critical')), ['web'])
+  const { mock } = t.mock.method(statements, 'registered')
+  for (const status of ['critical', 'passing', 'critical']) assert.deepEqual(set('other-1', status), [])
+  assert.equal(agent.catalog.checks.get('other-1')!.Status, 'critical')
+  assert.ok(mock.callCount() > 0 && mock.callCount() < 20, `${mock.callCount()} instances`)
+  assert.deepEqual(refuted(set('other-7', 'critical')), ['web', 'other-7'])
+  assert.deepEqual(refuted(set('web', 'passing')), ['other-7'])
+})

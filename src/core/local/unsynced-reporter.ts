@@ -12,7 +12,7 @@
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
-import { encodeUnsyncedReport, withPrecedence } from '../../model/cluster/unsynced-report.ts'
+import { encodeUnsyncedReport, filterLength, withPrecedence } from '../../model/cluster/unsynced-report.ts'
 import type { Answers } from './answers.ts'
 import { earliest } from './checks.ts'
 import type { LocalContext, UnsyncedChannel, UnsyncedRecord, UnsyncedRemoval } from './messages.ts'
@@ -27,6 +27,8 @@ const REVIEW_MS: Millis = 1_000
 const IDLE_MS: Millis = 12_000
 /** It only informs operators, and so many members that cannot sync make the point. */
 const IDLE_MEMBERS_MAX = 16
+/** Of an instance that is in service, at least so many statements hold. */
+const STATEMENTS_MIN = 3
 /** An agent may send this many reports in a row. Beyond that it sends one per backlog, so that flapping delays no other. */
 const BURST_REPORTS = 3
 /** The random delays of all agents let ten times as many report in each such period as in the one before. */
@@ -59,6 +61,8 @@ export class UnsyncedReporter {
   /** The local state at the last review. */
   #reviewed = ''
   #reviewAt: Instant = 0
+  /** While `rejected`: the instances that the last run has left unwritten. The catalog has all others as they are. */
+  #unwritten = new Set<string>()
   /** As of the last review. */
   #assessed = NOTHING
   /** As of the report that stands. */
@@ -114,6 +118,7 @@ export class UnsyncedReporter {
     const { state, log } = this.#deps
     this.assessor.confirmed()
     if (this.#needsReportOfRejected()) {
+      this.#unwritten = this.#instancesOf(state.rejected, state.dirty)
       this.#enter('rejected')
       return
     }
@@ -185,9 +190,18 @@ export class UnsyncedReporter {
   #needsReportOfRejected(): boolean {
     const { rejected } = this.#deps.state
     if (rejected.services.size + rejected.checks.size === 0) return false
-    const { failing, perhapsFailing, doubtful } = this.assessor.assess()
-    const ids = [...failing, ...perhapsFailing, ...(this.#announced === undefined ? [] : doubtful)]
-    return ids.some((id) => this.#isAmong(rejected, id))
+    const { failing, perhapsFailing, doubtful } = this.assessor.assess(this.#instancesOf(rejected))
+    return failing.size + perhapsFailing.size + (this.#announced === undefined ? 0 : doubtful.size) > 0
+  }
+
+  /** The instances that these entries belong to; "" for a check of the node. */
+  #instancesOf(...entries: Ids[]): Set<string> {
+    const { services, checks } = this.#deps.state
+    const ids = entries.flatMap((each) => [
+      ...each.services,
+      ...[...each.checks].flatMap((id) => checks.get(id)?.check?.ServiceID ?? []),
+    ])
+    return new Set(ids.filter((id) => id === '' || services.has(id)))
   }
 
   /** Whether these entries include the instance or one of its checks. */
@@ -207,8 +221,7 @@ export class UnsyncedReporter {
   }
 
   #review(now: Instant, channel: UnsyncedChannel): void {
-    const assessment = this.assessor.assess()
-    const text = encodeUnsyncedReport(assessment, channel.room())
+    const { assessment, text } = this.#word(channel.room())
     const mayFail = assessment.failing.size + assessment.perhapsFailing.size > 0
     const ordinary = mayFail || this.#announced !== undefined ? 'urgent' : 'idle'
     const kind = goesFirst(this.#reported, assessment) ? 'first' : ordinary
@@ -219,6 +232,24 @@ export class UnsyncedReporter {
       const draw = this.#random.float()
       this.#pending = { text, kind, since: now, draw, slot: draw }
     }
+  }
+
+  /** With too many instances for a filter, a report is only about the unwritten ones, and the others cost nothing. */
+  #word(room: number): { assessment: Assessment; text: string } {
+    const { services } = this.#deps.state
+    if (this.#phase === 'silent' || filterLength(services.size * STATEMENTS_MIN, room) > 0) {
+      const assessment = this.assessor.assess()
+      return { assessment, text: encodeUnsyncedReport(assessment, room) }
+    }
+    const assessment = this.assessor.assess(
+      ['', ...services.keys()].filter((id) => id === '' || this.#unwritten.has(id)),
+    )
+    const draft = encodeUnsyncedReport({ ...assessment, held: undefined }, room)
+    // A new report must share no hash with what holds of any instance.
+    const text = this.#isAnnounced(draft)
+      ? draft
+      : encodeUnsyncedReport({ ...assessment, held: this.assessor.assess().held }, room)
+    return { assessment, text }
   }
 
   #isAnnounced(text: string): boolean {

@@ -170,6 +170,7 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   drains: { 'system-metadata': ({ Key }) => (Key.startsWith(DRAIN_PREFIX) ? DRAIN_USE : undefined) },
   'renewal-batches': {},
   'unsynced-reports': {},
+  'unsynced-causes': {},
   'template-conditions': { 'prepared-queries': queryUse },
   'separate-drains': {},
   'session-creators': {},

@@ -187,6 +187,9 @@ export const apiHealthCheck = plainStruct(
 export const SERF_HEALTH = 'serfHealth'
 export const NODE_MAINTENANCE = '_node_maintenance'
 export const SERVICE_MAINTENANCE_PREFIX = '_service_maintenance:'
+/** For "", that of the node. */
+export const maintenanceCheckId = (serviceId: string): string =>
+  serviceId === '' ? NODE_MAINTENANCE : SERVICE_MAINTENANCE_PREFIX + serviceId
 
 /**
  * Returns the ID of a check embedded in a service definition: `own` if set, otherwise `service:<serviceId>`, with a

@@ -4,10 +4,11 @@
  */
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import { fold } from '../../base/text/text.ts'
-import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from './health.ts'
+import { type HealthCheck, NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from './health.ts'
 import type { CheckServiceNode } from './health-methods.ts'
 import type { Locality } from './node.ts'
 import { isCommonRole } from './roles.ts'
+import { causesOf } from './unsynced-check.ts'
 
 /** Each execution of a prepared query carries all policies, since only the servers know the query's service. */
 export const POLICIES_MAX = 100
@@ -87,12 +88,18 @@ export function healthyInstances(instances: readonly CheckServiceNode[], rule: H
 /** The worst status among the checks. A custom status counts as a warning. */
 function statusOf({ Checks }: CheckServiceNode, { ignoredChecks }: HealthRule): 'passing' | 'warning' | 'critical' {
   let status: 'passing' | 'warning' = 'passing'
-  for (const { CheckID, Status } of Checks ?? []) {
-    if (Status === 'passing' || ignoredChecks?.has(CheckID)) continue
+  for (const check of Checks ?? []) {
+    const { Status } = check
+    if (Status === 'passing' || (ignoredChecks?.size && isIgnored(check, ignoredChecks))) continue
     if (Status === 'critical') return Status
     status = 'warning'
   }
   return status
+}
+
+/** An unsynced check is ignored along with the checks that it stands for. */
+function isIgnored(check: HealthCheck, ignored: ReadonlySet<string>): boolean {
+  return ignored.has(check.CheckID) || (causesOf(check)?.every((id) => ignored.has(id)) ?? false)
 }
 
 /** The weight in a draw. A critical instance takes part only when failing open, and then as if it were passing. */

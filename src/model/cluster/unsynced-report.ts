@@ -30,10 +30,17 @@ export const statements = {
   /** Of a check that counts only if the catalog has it. These two are never in the filter. */
   checkPasses: (checkId: string) => `p${fold(checkId)}`,
   checkHasResult: (checkId: string) => `h${fold(checkId)}`,
+  /** Listed to say that this check is one of exactly `count` that keep the instance out. It takes nothing out itself. */
+  cause: (id: string, checkId: string, verdict: 'critical' | 'unchecked', count: number) =>
+    `w${verdict}${count}\0${fold(id)}\0${checkId}`,
 }
 
+/** A report names no cause of an instance that has more. */
+export const CAUSES_MAX = 8
+
 export interface Statements {
-  held: readonly string[]
+  /** Without them, the report has no filter. */
+  held: readonly string[] | undefined
   /** By instance, the most important first. The statements of one instance are listed together or not at all. */
   denied: readonly (readonly string[])[]
   /**
@@ -41,6 +48,8 @@ export interface Statements {
    * the remaining room with the filter.
    */
   deniedIfListed?: readonly string[]
+  /** They get the room that the filter does not need, and at least a quarter of its room. */
+  causes?: readonly string[]
 }
 
 export interface UnsyncedReport {
@@ -66,7 +75,8 @@ const FORMAT = /^1:(\d{1,5}):((?:[\w-]{5}){0,102}):(\d):([\w-]{0,512})$/
 const FRAME_LENGTH = '1:99999::9:'.length
 
 /** @param room the length that the text may have, though it always has the few characters of its frame */
-export function encodeUnsyncedReport({ held, denied, deniedIfListed = [] }: Statements, room: number): string {
+export function encodeUnsyncedReport(content: Statements, room: number): string {
+  const { held = [], denied, deniedIfListed = [], causes = [] } = content
   const taken = new Set(denied.length + deniedIfListed.length === 0 ? [] : held.map(shortHash))
   let list = ''
   let omitted = 0
@@ -77,9 +87,14 @@ export function encodeUnsyncedReport({ held, denied, deniedIfListed = [] }: Stat
     if (fits && !hashes.some((hash) => taken.has(hash))) list += hashes.join('')
     else omitted += 1
   }
-  const hashesMax = Math.max(0, Math.floor((room - FRAME_LENGTH - list.length) / 2 / HASH_DIGITS))
-  for (const hash of deniedIfListed.slice(0, hashesMax).map(shortHash)) if (!taken.has(hash)) list += hash
-  return `1:${Math.min(omitted, OMITTED_MAX)}:${list}:${encodeFilter(held, room - FRAME_LENGTH - list.length)}`
+  const rest = () => Math.max(0, room - FRAME_LENGTH - list.length)
+  const append = (optional: readonly string[], length: number) => {
+    for (const hash of optional.slice(0, length / HASH_DIGITS).map(shortHash)) if (!taken.has(hash)) list += hash
+  }
+  append(deniedIfListed, rest() / 2)
+  const filterRoom = () => (content.held === undefined ? 0 : rest())
+  append(causes, Math.max(rest() / 4, rest() - filterLength(held.length, filterRoom())))
+  return `1:${Math.min(omitted, OMITTED_MAX)}:${list}:${encodeFilter(held, filterRoom())}`
 }
 
 /** @returns undefined for `STARTING`, and for any text that is malformed or of a later version */
@@ -107,11 +122,17 @@ export function cannotSync(tags: Readonly<Record<string, string>>): boolean {
 export const withPrecedence = (text: string): string => text.replace(':', ':0')
 export const hasPrecedence = (text: string): boolean => /^1:0\d/.test(text)
 
-function encodeFilter(held: readonly string[], room: number): string {
-  const count = Math.max(1, held.length)
+/** The digits of a filter of this many statements; 0 if the room is too small for one. */
+export function filterLength(statementCount: number, room: number): number {
+  const count = Math.max(1, statementCount)
   const length = Math.min(room, Math.ceil((count * BITS_PER_STATEMENT) / DIGIT_BITS))
-  const bitsPerStatement = (length * DIGIT_BITS) / count
-  if (bitsPerStatement < BITS_PER_STATEMENT_MIN) return '0:'
+  return length * DIGIT_BITS < count * BITS_PER_STATEMENT_MIN ? 0 : length
+}
+
+function encodeFilter(held: readonly string[], room: number): string {
+  const length = filterLength(held.length, room)
+  if (length === 0) return '0:'
+  const bitsPerStatement = (length * DIGIT_BITS) / Math.max(1, held.length)
   const probes = Math.min(PROBES_MAX, Math.round(bitsPerStatement * Math.LN2))
   const digits = new Uint8Array(length)
   for (const statement of held) {

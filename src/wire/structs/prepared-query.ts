@@ -118,6 +118,7 @@ export const preparedQueryExecuteResponse = struct<PreparedQueryExecuteResponse 
   Datacenter: text,
   PeerName: sparse(text),
   Failovers: int,
+  IgnoreCheckIDs: sparse(list(text)),
 })
 
 export const preparedQueryExplainResponse = struct<PreparedQueryExplainResponse & Consistency>({

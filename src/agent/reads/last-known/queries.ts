@@ -29,6 +29,7 @@ export interface Result extends QueryMeta {
   PeerName?: string
   /** The number of targets that a prepared query has called. */
   Failovers?: number
+  IgnoreCheckIDs?: string[] | null
 }
 
 /** The field of a reply that lists rows on nodes, and how to read them. Only instances have more than a node. */

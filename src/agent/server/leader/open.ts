@@ -113,6 +113,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
       reportedGoneAt: (name) => pools.lan.serf.roster.reportedGoneAt(name),
       isPeer: (id) => replica.status().configuration.servers.some((peer) => peer.id === id),
       isCaughtUp: () => replica.isCaughtUp(),
+      serversUpdateCauses: () => !pools.lanServers().some((each) => lacksFeature(each, 'unsynced-causes')),
       propose,
       log,
     }),

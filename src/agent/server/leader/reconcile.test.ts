@@ -43,6 +43,7 @@ async function restartedLeader(externalNodes = 0, retryIntervalMs = 30_000) {
     },
     reportedGoneAt: () => undefined,
     isPeer: () => false,
+    serversUpdateCauses: () => true,
     isCaughtUp: () => true,
     async propose(command: Command) {
       if (command.type === 'Register' && command.body.Node === 'refused') throw new Error('memory is full')

@@ -274,6 +274,7 @@ function* search(
     Nodes: yield* inRandomOrder(selected, policy, rule, random),
     DNS,
     Failovers: 0,
+    ...(rule.ignoredChecks.size > 0 && { IgnoreCheckIDs: serviceQuery.IgnoreCheckIDs }),
     ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),
   }
   return {
