@@ -8,7 +8,7 @@ import { type Faults, World } from './anti-entropy/world.ts'
 const FIRST_SEED = Number(process.env.FUZZ_SEED ?? 1)
 const RUNS = Number(process.env.FUZZ_RUNS ?? 40)
 /** These have failed. */
-const REGRESSIONS = [198, 1501, 2040, 4033, 5110, 5575]
+const REGRESSIONS = [198, 1501, 1918, 2040, 3304, 4033, 5110, 5575]
 const SEEDS = [...Array.from({ length: RUNS }, (_, n) => FIRST_SEED + n), ...REGRESSIONS]
 
 const SCENARIOS: Record<string, Faults> = {

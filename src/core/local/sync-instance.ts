@@ -81,6 +81,8 @@ export class InstanceSync {
     if (this.#hasNeverHadPermission(batch, failure)) {
       const denied = new Set(rowsOf(batch).map(({ CheckID }) => CheckID))
       this.#health = this.#health.filter(({ CheckID }) => !denied.has(CheckID))
+      // The verdict is about the present checks, so it does not let an older plan list the instance without them.
+      if (this.#hasChanged()) writes.postponed.services.add(id)
       return
     }
     this.#error ??= failure.message
@@ -105,6 +107,14 @@ export class InstanceSync {
   #hasNeverHadPermission({ checks }: Batch, { cause }: Failure): boolean {
     const { state } = this.#writes.deps
     return cause === 'denied' && checks.length > 0 && checks.every(({ row }) => !checkCounts(state, row.CheckID))
+  }
+
+  /** Whether the instance was redefined since the plan, or is less healthy than what remains of that. */
+  #hasChanged(): boolean {
+    const { state } = this.#writes.deps
+    const { id } = this.#plan
+    const changed = state.healthOf(id).filter(({ CheckID }) => state.dirty.checks.has(CheckID))
+    return state.dirty.services.has(id) || worst(changed) > worst(this.#health)
   }
 
   /** Splits a refused batch, to find the request that is at fault. */
