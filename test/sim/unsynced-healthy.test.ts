@@ -58,6 +58,33 @@ test("nor does a service's check with a token that has never existed", () =>
     await dc.stays({ 'web?': true }, 10_000)
   }))
 
+for (const [what, token, status] of [
+  ['no token', '', 'critical'],
+  ['no token, and passing at first', '', 'passing'],
+  ['an unknown token', UNKNOWN, 'critical'],
+] as const) {
+  const { service, check } = withCheckToken(token)
+  test(`once it has passed, a service's check from a file counts with ${what}, also after a restart`, () =>
+    withHost({ agent: ROOT }, { service, check: { ...check, status } }, async (dc) => {
+      await dc.becomes('web', true)
+      assert.equal(await dc.send('GET /v1/health/checks/web'), '200 []')
+      await dc.atHost('PUT /v1/agent/check/pass/other')
+      await Promise.all([dc.atHost('PUT /v1/agent/check/fail/other?note=down'), dc.becomes('web', false, 1000)])
+      assert.match(await dc.send('GET /v1/health/checks/web'), /"CheckID":"other".*"Output":"down"/)
+      await Promise.all([dc.restartHost(), dc.stays({ 'web?': false }, 5000, 200)])
+      await Promise.all([dc.atHost('PUT /v1/agent/check/pass/other'), dc.becomes('web', true)])
+      await Promise.all([dc.restartHost(), dc.stays({ 'web?': true }, 5000, 200)])
+      await Promise.all([dc.atHost('PUT /v1/agent/check/fail/other'), dc.becomes('web', false)])
+    }))
+}
+
+test('an agent that could not remove such a check again keeps it out of the catalog', () =>
+  withHost({}, withCheckToken(''), async (dc) => {
+    await dc.becomes('web', true)
+    await dc.atHost('PUT /v1/agent/check/pass/other')
+    assert.equal(await dc.send('GET /v1/health/checks/web'), '200 []')
+  }))
+
 test('a check that has lost its permission keeps its dead instance out, also after a restart and a recovery', () =>
   withHost({ agent: ROOT }, withCheckToken(UNKNOWN), async (dc) => {
     const token = { SecretID: UNKNOWN, ServiceIdentities: [{ ServiceName: 'web' }] }

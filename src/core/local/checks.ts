@@ -67,6 +67,8 @@ export class Checks {
     const isFirstFailure = entry.hasResult === undefined && status === 'critical' && Output === ''
     if (entry.hasResult === undefined) this.#state.changes += 1
     if (Status === 'critical' && status === Status) this.#confirmFailure(entry)
+    // Having passed, a rejected check may use its service's token (sync-instance.ts).
+    else if (!entry.hasResult && this.#state.rejected.checks.has(id)) this.#state.touchCheck(id)
     entry.hasResult = true
     if (Status === status && Output === stored) return
     entry.check = { ...entry.check, Status: status, Output: stored }

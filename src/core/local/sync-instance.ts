@@ -8,6 +8,7 @@ import { CRITICAL, PASSING, severity, worst } from './listed.ts'
 import type { Failure, Task } from './sync-calls.ts'
 import type { InstancePlan, Planned } from './sync-plan.ts'
 import type { SyncWrites } from './sync-writes.ts'
+import { registrationToken } from './tokens.ts'
 import { checkCounts, Verdicts } from './verdicts.ts'
 
 /** One request. */
@@ -24,13 +25,18 @@ const worstFirst = (a: Batch, b: Batch) => worst(rowsOf(b)) - worst(rowsOf(a))
 export class InstanceSync {
   readonly #writes: SyncWrites
   readonly #plan: InstancePlan
+  readonly #removesUnknownRows: boolean
   /** Until it is written. */
   #service: Planned<NodeService> | undefined
   #error: string | undefined
   /** The planned health, without the checks that have turned out never to have had permission. */
   #health: HealthCheck[]
+  /** The requests that are still to be sent. */
+  #batches: Batch[] = []
 
-  constructor(writes: SyncWrites, plan: InstancePlan) {
+  /** @param removesUnknownRows whether the agent may read and remove all rows of its node */
+  constructor(writes: SyncWrites, plan: InstancePlan, removesUnknownRows: boolean) {
+    this.#removesUnknownRows = removesUnknownRows
     this.#writes = writes
     this.#plan = plan
     this.#service = plan.service
@@ -45,7 +51,8 @@ export class InstanceSync {
       log('error', 'Service registration refused', { service: id, error: this.#error })
       this.#service = undefined
     }
-    for (const batch of this.#byToken()) {
+    this.#batches = this.#byToken(checks)
+    for (let batch = this.#batches.shift(); batch !== undefined; batch = this.#batches.shift()) {
       // A healthier batch must not go ahead without a failing one that was rejected.
       const shown = Math.max(state.listed.floor(this.#health), worst(rowsOf(batch)))
       if (this.#error === undefined || shown >= worst(this.#health)) yield* this.#send(batch)
@@ -55,15 +62,15 @@ export class InstanceSync {
     } else if (this.#error !== undefined && this.#writes.failure === null) yield* this.#withdraw()
   }
 
-  /** A check does not borrow its service's token. The service appears together with its worst check. */
-  #byToken(): Batch[] {
+  /** The service appears together with its worst check. */
+  #byToken(checks: readonly Planned<HealthCheck>[]): Batch[] {
     const batches = new Map<string, Batch>()
     const batchOf = (token: string) => {
       if (!batches.has(token)) batches.set(token, { token, checks: [], hasService: true })
       return batches.get(token)!
     }
     if (this.#service !== undefined) batchOf(this.#service.token)
-    for (const check of this.#plan.checks) batchOf(check.token).checks.push(check)
+    for (const check of checks) batchOf(check.token).checks.push(check)
     return [...batches.values()].sort(worstFirst)
   }
 
@@ -78,6 +85,7 @@ export class InstanceSync {
       if (service !== undefined) this.#service = undefined
       return
     }
+    if (failure.cause === 'denied' && this.#lendServiceToken(batch)) return
     if (this.#hasNeverHadPermission(batch, failure)) {
       const denied = new Set(rowsOf(batch).map(({ CheckID }) => CheckID))
       this.#health = this.#health.filter(({ CheckID }) => !denied.has(CheckID))
@@ -101,6 +109,28 @@ export class InstanceSync {
     // If the catalog has the service from earlier, its health must stay current.
     const mayBeListed = failure.cause !== 'denied' || state.listed.serviceName(id) !== undefined
     if (service !== undefined && mayBeListed) yield* this.#send({ ...batch, hasService: false })
+  }
+
+  /**
+   * A check from a file falls back on its service's token. Consul never shows such a check, so it enters the catalog
+   * only when it passes, and only if the agent could remove it after it has left the file. A caller's check never falls
+   * back, since deleting a token must end its effect.
+   * @returns whether the batch's checks are planned again
+   */
+  #lendServiceToken({ token: denied, checks }: Batch): boolean {
+    const { state, settings } = this.#writes.deps
+    const service = state.services.get(this.#plan.id)
+    const token = service && registrationToken(service, settings.tokens)
+    const borrows = ({ row }: Planned<HealthCheck>) => {
+      const entry = state.check(row.CheckID)
+      if (!entry?.configured) return false
+      const hasPassed = entry.hasResult === true && severity(row) === PASSING
+      return checkCounts(state, row.CheckID) || (hasPassed && this.#removesUnknownRows)
+    }
+    if (token === undefined || token === denied || !checks.some(borrows)) return false
+    const again = checks.map((check) => (borrows(check) ? { ...check, token } : check))
+    this.#batches = this.#byToken([...again, ...this.#batches.flatMap((batch) => batch.checks)])
+    return true
   }
 
   /** As in Consul, the instance is then listed without these checks. */

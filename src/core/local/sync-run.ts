@@ -124,7 +124,8 @@ export class SyncRun {
       ...Array.from(plan.uncovered, (id) => this.#unlist(id)),
     ]
     yield plan.failingNodeChecks.map((check) => writes.nodeCheck(check))
-    yield plan.instances.map((instance) => new InstanceSync(writes, instance).run())
+    const removesUnknownRows = this.options.full ? this.#removesUnknownRows() : state.removesUnknownRows
+    yield plan.instances.map((instance) => new InstanceSync(writes, instance, removesUnknownRows).run())
     if (this.#hasPostponedFailure(plan)) {
       const checks = [...plan.otherNodeChecks.map(({ row }) => row.CheckID), ...plan.removedChecks.keys()]
       return writes.postpone({ services: [], checks })
@@ -134,7 +135,7 @@ export class SyncRun {
       ...Array.from(plan.removedChecks, ([id, entry]) => writes.removeCheck(id, entry)),
     ]
     if (!this.options.full) return
-    state.removesUnknownRows = this.#hasReadAll() && !writes.isAgentDenied
+    state.removesUnknownRows = this.#removesUnknownRows()
     yield this.#removalsOfUnsyncedChecks()
   }
 
@@ -153,6 +154,10 @@ export class SyncRun {
       const checkIds = candidates.filter((each) => isHidden(id) || foundIds.has(each))
       return this.writes.removeUnsyncedChecks(id, checkIds)
     })
+  }
+
+  #removesUnknownRows(): boolean {
+    return this.#hasReadAll() && !this.writes.isAgentDenied
   }
 
   /** Whether ACLs have hidden no row. The servers do not tell an anonymous caller. */
