@@ -42,6 +42,7 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'strict-tags': IN_SETTINGS,
   'renewal-batches': NEGOTIATED,
   'unsynced-reports': NEGOTIATED,
+  'unsynced-causes': NEGOTIATED,
   'template-conditions': { stored: 'this Consul may be unable to load them, so delete them' },
   'separate-drains': NEGOTIATED,
   'session-creators': { notStored: 'Consul drops the field, and the sessions keep working' },
