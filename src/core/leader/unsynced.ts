@@ -137,8 +137,8 @@ export function reconcileUnsynced(
     const trustedAt = Math.max(syncs.trustedAt(name, id, tag), syncs.trustedAt(name, '', tag))
     if (changed.length > 0 && trustedAt > now && !isUrgent) uncompared.addAll(Math.max(trustedAt, now + REVIEW_MS_MIN))
     else {
-      added.push(...changed)
-      removed.push(...existing.filter((row) => !wanted.some((check) => isSameRow(row, check))))
+      for (const check of changed) added.push(check)
+      for (const row of existing) if (!wanted.some((check) => isSameRow(row, check))) removed.push(row)
     }
   }
   return writeOf(name, added, removed, datacenter)

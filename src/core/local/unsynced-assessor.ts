@@ -99,7 +99,8 @@ export class UnsyncedAssessor {
       if (finding?.problem === 'lost-role') lostRoles.push({ id, tags: this.#shownTags(id) })
       const covered = id !== '' && verdict === 'critical' ? this.#coveredFailure(id, verdicts) : undefined
       if (covered !== undefined) coveredFailures.push(statements.checkPasses(covered))
-      if (finding !== undefined || covered !== undefined) causes.push(...this.#causes(id, service, verdicts))
+      if (finding !== undefined || covered !== undefined)
+        for (const each of this.#causes(id, service, verdicts)) causes.push(each)
       const hasUnknownRow = service !== undefined && state.listed.isUnknown(id)
       const perhapsListed = this.#mayInheritRows && state.listed.mayHaveUnknownChecks(id) ? ofUnlisted : []
       if (perhapsListed.some((check) => check.verdict === 'critical')) perhapsFailing.add(id)

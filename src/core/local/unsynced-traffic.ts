@@ -1,7 +1,6 @@
 /** Estimates the load that the members' unsynced reports put on gossip. A report that stands unchanged costs nothing. */
 import type { Instant, Millis } from '../../base/text/units.ts'
 import { cannotSync, hasPrecedence, UNSYNCED_TAG } from '../../model/cluster/unsynced-report.ts'
-import type { SerfMember } from '../gossip/roster.ts'
 
 /** Two broadcasts a second. Gossip among 10,000 members carries about three. */
 export const BROADCAST_MS: Millis = 500
@@ -12,6 +11,7 @@ const UNCROWDED_MEMBERS = 256
 
 /** All reports, or those with precedence. */
 type Lane = 'all' | 'first'
+type Member = { name: string; status: string; tags: Readonly<Record<string, string>> }
 
 export class UnsyncedTraffic {
   /** When the changed reports will have spread. */
@@ -41,7 +41,7 @@ export class UnsyncedTraffic {
   }
 
   /** @param isUpdate false for a member that was unknown or gone, whose report may be old */
-  observe(now: Instant, { name, status, tags }: Pick<SerfMember, 'name' | 'status' | 'tags'>, isUpdate: boolean): void {
+  observe(now: Instant, { name, status, tags }: Member, isUpdate: boolean): void {
     if (status !== 'alive' || !cannotSync(tags)) {
       this.#reports.delete(name)
       return
