@@ -10,6 +10,7 @@ import type { Node, ServiceAddress } from '../../model/catalog/catalog.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
 import { isHealthy } from '../../model/catalog/selection.ts'
+import { wanAddress } from '../../model/catalog/wan-address.ts'
 import { type Resource, type SRVRecord, TYPE } from './message.ts'
 import { isEncodable, isHostName, isPeer } from './name.ts'
 import type { Zone } from './zone.ts'
@@ -68,31 +69,9 @@ type Reachable = Pick<CheckServiceNode['Service'], 'Address' | 'Port' | 'TaggedA
 export function serviceAddress(zone: Zone, type: number, service: Reachable, datacenter: string): ServiceAddress {
   const { Address: plain, Port, TaggedAddresses: tagged } = service
   if (tagged === null || tagged === undefined) return service
-  const { lan_ipv4, lan_ipv6 } = tagged
-  if (!zone.translateWanAddrs || datacenter === zone.datacenter) {
-    return { Address: pick(type, plain, lan_ipv4?.Address, lan_ipv6?.Address), Port }
-  }
-  const wan = wanAddress(type, plain, tagged)
-  if (wan !== undefined) return { Address: wan.Address, Port: wan.Port || Port }
-  const v4 = (tagged.wan_ipv4 ?? lan_ipv4)?.Address
-  return { Address: pick(type, plain, v4, (tagged.wan_ipv6 ?? lan_ipv6)?.Address), Port }
-}
-
-/**
- * An explicitly configured WAN address. Agents copy the plain address into `wan_ipv4` and `wan_ipv6`; such copies are
- * ignored.
- */
-function wanAddress(
-  type: number,
-  plain: string,
-  { wan, wan_ipv4, wan_ipv6 }: Record<string, ServiceAddress>,
-): ServiceAddress | undefined {
-  if (type !== TYPE.A && wan_ipv6?.Address && wan_ipv6.Address !== plain) return wan_ipv6
-  if (type !== TYPE.AAAA && wan_ipv4?.Address && wan_ipv4.Address !== plain) return wan_ipv4
-  if (!wan?.Address) return undefined
-  const ip = parseIp(wan.Address)
-  const suits = ip === undefined || type !== (typeof ip === 'number' ? TYPE.AAAA : TYPE.A)
-  return suits ? wan : undefined
+  if (zone.translateWanAddrs && datacenter !== zone.datacenter)
+    return wanAddress(type === TYPE.A ? 'ipv4' : type === TYPE.AAAA ? 'ipv6' : 'any', service, tagged)
+  return { Address: pick(type, plain, tagged.lan_ipv4?.Address, tagged.lan_ipv6?.Address), Port }
 }
 
 /** Returns undefined if the address family does not match the query type. */

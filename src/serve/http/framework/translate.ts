@@ -1,9 +1,10 @@
 /**
- * Implements translate_wan_addrs: replaces the addresses in results from other datacenters with their `wan` tagged
+ * Implements translate_wan_addrs: replaces the addresses in results from other datacenters with their tagged WAN
  * addresses. Rows are shared, so changed rows are copied. Source: agent/translate_addr.go.
  */
-import type { Node, NodeService, ServiceAddress, ServiceNode } from '../../../model/catalog/catalog.ts'
+import type { Node, NodeService, ServiceNode } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
+import { wanAddress } from '../../../model/catalog/wan-address.ts'
 import type { RpcExchange } from './exchange.ts'
 
 /** Whether results from `datacenter` must be translated. */
@@ -34,12 +35,11 @@ export function translateServiceNodes(
   datacenter: string | undefined,
   rows: readonly ServiceNode[],
 ) {
-  return translateRows(exchange, datacenter, rows, (row) => ({
-    ...row,
-    Address: row.TaggedAddresses?.wan ?? row.Address,
-    ServiceAddress: row.ServiceTaggedAddresses?.wan?.Address ?? row.ServiceAddress,
-    ServicePort: row.ServiceTaggedAddresses?.wan?.Port || row.ServicePort,
-  }))
+  return translateRows(exchange, datacenter, rows, (row) => {
+    const plain = { Address: row.ServiceAddress, Port: row.ServicePort }
+    const { Address, Port } = wanAddress('any', plain, row.ServiceTaggedAddresses ?? {})
+    return { ...row, Address: nodeAddress(row), ServiceAddress: Address, ServicePort: Port }
+  })
 }
 
 export function translateInstances(
@@ -54,12 +54,26 @@ export function translateInstances(
   }))
 }
 
+function nodeAddress({ Address, TaggedAddresses }: Pick<Node, 'Address' | 'TaggedAddresses'>): string {
+  const at = (address: string | undefined) => (address === undefined ? undefined : { Address: address, Port: 0 })
+  const { wan, wan_ipv4, wan_ipv6, lan_ipv4, lan_ipv6 } = TaggedAddresses ?? {}
+  const tagged = {
+    // An agent without a WAN address of its own copies the plain one.
+    wan: wan === Address ? undefined : at(wan),
+    wan_ipv4: at(wan_ipv4),
+    wan_ipv6: at(wan_ipv6),
+    lan_ipv4: at(lan_ipv4),
+    lan_ipv6: at(lan_ipv6),
+  }
+  return wanAddress('any', { Address, Port: 0 }, tagged).Address
+}
+
 function wanNode(node: Node): Node {
-  const wan = node.TaggedAddresses?.wan
-  return wan === undefined ? node : { ...node, Address: wan }
+  const Address = nodeAddress(node)
+  return Address === node.Address ? node : { ...node, Address }
 }
 
 function wanService(service: NodeService): NodeService {
-  const wan: ServiceAddress | undefined = service.TaggedAddresses?.wan
-  return wan === undefined ? service : { ...service, Address: wan.Address, Port: wan.Port || service.Port }
+  const { Address, Port } = wanAddress('any', service, service.TaggedAddresses ?? {})
+  return Address === service.Address && Port === service.Port ? service : { ...service, Address, Port }
 }
