@@ -95,7 +95,7 @@ export class ConditionalTags {
   /** Call when the agent serves, since a probe may use its API. */
   start(now: Instant): void {
     this.#hasStarted = true
-    for (const key of this.#byKey.keys()) this.#probeNow(key)
+    for (const key of this.#byKey.keys()) this.#probes.runNow(key)
     if (this.#state.shortRestart) this.#firstResultsBy = now + FIRST_RESULTS_MS_MAX
   }
 
@@ -182,14 +182,9 @@ export class ConditionalTags {
     this.#probes.start(now, key, run)
     const { unprobedTags } = this.#state
     if (old === undefined) unprobedTags.set(service, (unprobedTags.get(service) ?? new Set<string>()).add(tag))
-    if (this.#hasStarted) this.#probeNow(key)
+    if (this.#hasStarted) this.#probes.runNow(key)
     else this.#holdingSync.add(key)
     return running
-  }
-
-  #probeNow(key: string): void {
-    this.#probes.runEarly(key)
-    this.#probes.verify(key)
   }
 
   #stop(service: string, tag: string): void {

@@ -311,7 +311,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
         return this.#checks.pauseTtls(now)
       case 'start':
         this.#checks.resumeTtls(now)
-        for (const id of this.#state.restoredChecks) this.#checks.probes.runEarly(id)
+        for (const id of this.#state.restoredChecks) this.#checks.probes.runEarly(id, this.#state.shortRestart)
         this.#tags.start(now)
         return this.#sync.start(now)
       case 'stop':
@@ -329,6 +329,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
       case 'cluster-size':
         return this.#sync.clusterSize(input.nodes)
       case 'reply':
+        this.#checks.probes.serversReached(now)
+        return this.#sync.onResult(now, input)
       case 'failed':
         return this.#sync.onResult(now, input)
       case 'probed':

@@ -22,6 +22,11 @@ const SCRIPT_TIMEOUT_MS = 30_000
 const NETWORK_TIMEOUT_MS = 10_000
 /** Maximum number of early attempts in flight. */
 const EARLY_ATTEMPTS_MAX = 32
+/**
+ * After a start, a healthy service may fail for this long once the agent has reached its servers: its check may need
+ * the cluster, and clients such as Vault and Envoy return to their agent after up to a second.
+ */
+const SETTLE_MS = 1_000
 
 interface Schedule {
   probe: Probe
@@ -36,6 +41,8 @@ interface Schedule {
   attempt: number
   /** Its early attempt counts even if it does not pass. */
   isVerifying?: true
+  /** Its early attempt is repeated if it does not pass before the agent has settled. */
+  isRestored?: true
 }
 
 /** Sets a check's status and output; `provisional` if they count only because no status is known. */
@@ -57,6 +64,10 @@ export class Probes {
   readonly #earlyQueue = new Set<string>()
   /** The checks whose early attempt is in flight, with the time of their first regular one. */
   readonly #early = new Map<string, Instant>()
+  /** The checks whose early attempt is repeated once the agent has settled. */
+  readonly #suspects = new Set<string>()
+  /** Null until a server has responded. */
+  #settlesAt: Instant | null = null
   readonly #attempts: AttemptIds
 
   constructor(context: LocalContext, random: Random, attempts: AttemptIds, update: Update) {
@@ -93,6 +104,7 @@ export class Probes {
     this.#due.delete(id)
     this.#earlyQueue.delete(id)
     this.#early.delete(id)
+    this.#suspects.delete(id)
     if (schedule.attempt !== 0) this.#abandon(schedule)
   }
 
@@ -116,13 +128,28 @@ export class Probes {
     schedule.failures = failing ? length : 0
   }
 
-  /**
-   * Gives a check an extra attempt when the agent starts, so that a healthy instance does not wait for its interval.
-   * Only a pass counts: the service may be starting too, or need an agent that has joined its cluster.
-   */
-  runEarly(id: string): void {
+  /** Gives a check that has no result yet an extra attempt, whose result counts. */
+  runNow(id: string): void {
     const schedule = this.#schedules.get(id)
     if (schedule?.attempt === 0 && schedule.streak.length === 0) this.#earlyQueue.add(id)
+    this.verify(id)
+  }
+
+  /**
+   * Gives a restored check an extra attempt when the agent starts, so that its status does not wait for its interval.
+   * @param keepsStatus it gets its status from before the restart, which no failure ends until the agent has settled
+   */
+  runEarly(id: string, keepsStatus: boolean): void {
+    const schedule = this.#schedules.get(id)
+    if (schedule?.attempt !== 0 || schedule.streak.length > 0) return
+    this.#earlyQueue.add(id)
+    schedule.isRestored = true
+    if (!keepsStatus) schedule.isVerifying = true
+  }
+
+  /** Call when a server has responded. */
+  serversReached(now: Instant): void {
+    this.#settlesAt ??= now + SETTLE_MS
   }
 
   /** Makes any result of a check's early attempt count. @returns false if no attempt is queued or in flight */
@@ -137,7 +164,8 @@ export class Probes {
     const schedule = this.#schedules.get(id)
     if (schedule === undefined) return undefined
     const { successes, failures, streak } = schedule
-    return { dueInMs: (this.#due.at(id) ?? now) - now, successes, failures, streak }
+    const dueInMs = Math.min((this.#due.at(id) ?? now) - now, this.#suspects.has(id) ? SETTLE_MS : Infinity)
+    return { dueInMs, successes, failures, streak }
   }
 
   /** Continues the schedule of the previous program. */
@@ -161,12 +189,19 @@ export class Probes {
     // An early attempt that has outlasted the time of the regular one takes its place.
     const isExtra = now < regularAt
     this.#due.set(id, isExtra ? regularAt : now + schedule.interval)
+    const passes = result.status === 'passing'
+    const isSuspect = isExtra && !passes && schedule.isRestored === true && !this.#hasSettled(now)
+    if (isSuspect) this.#suspects.add(id)
     if (!isExtra || schedule.isVerifying) this.#applyResult(now, id, schedule, result)
-    else if (result.status === 'passing') this.#applyResult(now, id, schedule, result, true)
+    else if (!isSuspect) this.#applyResult(now, id, schedule, result, passes)
   }
 
   tick(now: Instant): void {
     for (let id = this.#due.takeDue(now); id !== undefined; id = this.#due.takeDue(now)) this.#attempt(id)
+    if (this.#suspects.size > 0 && this.#hasSettled(now)) {
+      for (const id of this.#suspects) this.#earlyQueue.add(id)
+      this.#suspects.clear()
+    }
     for (const id of this.#earlyQueue) {
       if (this.#early.size >= EARLY_ATTEMPTS_MAX) break
       this.#early.set(id, this.#due.at(id)!)
@@ -176,7 +211,8 @@ export class Probes {
   }
 
   wakeAt(): Instant | null {
-    return this.#due.next()
+    const due = this.#due.next()
+    return this.#suspects.size === 0 || this.#settlesAt === null ? due : Math.min(this.#settlesAt, due ?? Infinity)
   }
 
   check(): void {
@@ -188,11 +224,17 @@ export class Probes {
       else assert(this.#inFlight.get(attempt) === id, 'the result of an attempt finds its check')
     }
     for (const id of this.#earlyQueue) assert(schedules.get(id)?.attempt === 0, 'a check has one attempt at a time')
+    for (const id of this.#suspects) assert(schedules.get(id)?.attempt === 0, 'any attempt ends a suspicion')
     for (const id of this.#early.keys()) assert(schedules.get(id)?.attempt, 'an early attempt is in flight')
+  }
+
+  #hasSettled(now: Instant): boolean {
+    return this.#settlesAt !== null && now >= this.#settlesAt
   }
 
   #attempt(id: string): void {
     const schedule = this.#schedules.get(id)!
+    this.#suspects.delete(id)
     this.#earlyQueue.delete(id)
     schedule.attempt = this.#attempts.next++
     this.#inFlight.set(schedule.attempt, id)

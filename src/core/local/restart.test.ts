@@ -71,11 +71,70 @@ suite('local: a restored check', () => {
       const agent = before.restart(configured).step({ kind: 'start' }).settle()
       assert.deepEqual(writes(agent), [])
       agent.probe('app', 'critical')
-      assert.equal(statusOf(agent), 'passing', 'the early attempt counts only if it passes')
+      assert.equal(statusOf(agent), 'passing', 'the first failure may be due to the restart')
       agent.probe('app', 'critical')
-      assert.ok(agent.now <= 10_000)
+      assert.ok(agent.now <= 1_000)
       assert.deepEqual([statusOf(agent), statusOf(agent, 'alias')], ['critical', 'critical'])
     }
+  })
+
+  const RARE = { ...HTTP, Interval: 3600e9 }
+  const restarted = (run: Partial<CheckSettings> = RARE) => running(run).restart().step({ kind: 'start' })
+
+  test('of a dead instance is critical a second after a short restart, whatever its interval', () => {
+    for (const isSynced of [false, true]) {
+      const agent = isSynced ? restarted().settle() : restarted()
+      agent.probe('app', 'critical')
+      assert.equal(statusOf(agent), 'passing')
+      agent.probe('app', 'critical')
+      assert.deepEqual([statusOf(agent), agent.now], ['critical', 1_000])
+      agent.probe('app', 'passing')
+      assert.ok(agent.now > 1_000 && agent.now < 3600e3, 'its regular attempt keeps its time')
+    }
+  })
+
+  test('of a hanging instance is critical after one timeout', () => {
+    const agent = restarted().settle()
+    agent.now += 10_000
+    agent.probe('app', 'critical')
+    assert.deepEqual([statusOf(agent), agent.now], ['critical', 10_000])
+  })
+
+  test('that needs the cluster is not failed by a restart, however long the agent takes to reach its servers', () => {
+    const agent = restarted().failAll('no servers')
+    agent.probe('app', 'critical')
+    agent.now += 20_000
+    agent.step({ kind: 'tick' }).failAll('no servers')
+    assert.equal(agent.probes.size, 0)
+    agent.step({ kind: 'leader-changed' }).settle().probe('app', 'passing')
+    assert.deepEqual([statusOf(agent), agent.now], ['passing', 21_000])
+    assert.ok(!writes(agent).some((line) => line.includes('critical')))
+  })
+
+  test('keeps its second attempt through a restart in place', () => {
+    const before = restarted().settle()
+    before.probe('app', 'critical')
+    const agent = before.handOver().step({ kind: 'start' })
+    agent.probe('app', 'critical')
+    assert.deepEqual([statusOf(agent), agent.now], ['critical', 1_000])
+  })
+
+  test('of an application that is still starting after a reboot is critical, despite its initial status', () => {
+    const services = [web({ checks: [checkRegistration('app', RARE, { Status: 'passing' })] })]
+    const agent = new Harness().restart({ services }, 0, true).step({ kind: 'start' })
+    agent.probe('app', 'critical')
+    assert.deepEqual([statusOf(agent), agent.now], ['critical', 0])
+    agent.probe('app', 'passing')
+    assert.deepEqual([statusOf(agent), agent.now], ['passing', 1_000])
+  })
+
+  test('is repeated 32 at a time', () => {
+    const ids = Array.from({ length: 100 }, (_, i) => `c${i}`)
+    const checks = ids.map((id) => checkRegistration(id, { ...HTTP, Interval: 1e15 }))
+    const agent = new Harness().restart({ checks }).step({ kind: 'start' }).settle()
+    for (const id of ids) agent.probe(id, 'critical')
+    agent.probe('c0', 'critical')
+    assert.deepEqual([agent.probes.size, agent.now], [32, 1_000])
   })
 
   test('changes its status only at its threshold, counting results from before the servers were reachable', () => {
