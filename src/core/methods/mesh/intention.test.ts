@@ -56,10 +56,10 @@ suite('intentions', () => {
     })
     setEntry([{ Name: 'web', Action: 'deny' }])
     assert.equal(allowed('web'), false)
-    const { Matches } = call('Intention.Match', {
-      Match: { Type: 'source', Entries: [{ Namespace: 'default', Name: 'web' }] },
-    })
-    assert.equal(Matches![0]![0]!.DestinationName, 'db')
+    for (const Namespace of ['default', '']) {
+      const { Matches } = call('Intention.Match', { Match: { Type: 'source', Entries: [{ Namespace, Name: 'web' }] } })
+      assert.equal(Matches![0]?.[0]?.DestinationName, 'db')
+    }
   })
 
   test('keep their ID after moving into a config entry', () => {

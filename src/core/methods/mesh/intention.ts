@@ -107,7 +107,9 @@ export const intentionMethods = {
     for (const { Namespace } of Match.Entries ?? []) rejectNamespace('match entry', Namespace)
     for (const { Name } of Match.Entries ?? []) if (Name !== '') authorizeIntentions(txn, authorizer, 'read', Name)
     if (Match.Type === 'destination') watchOnlyDestinations(txn, Match.Entries ?? [])
-    const found = yield* matchingIntentionsInSlices(txn, Match)
+    // Consul's client agents leave the namespace empty.
+    const Entries = Match.Entries?.map((entry) => ({ ...entry, Namespace: DEFAULT_NAMESPACE })) ?? null
+    const found = yield* matchingIntentionsInSlices(txn, { ...Match, Entries })
     if (authorizer.all) return found
     // An intention that matched by wildcard is covered by the permission check above. Any other may differ in case
     // from the requested name and needs its own check.
