@@ -1,6 +1,6 @@
 /**
  * Forwards queries outside the Consul domain to the recursors, sequentially or in random order, until one returns
- * NOERROR or NXDOMAIN. Names and records are not interpreted. Source: Consul's agent/dns.go (handleRecurse,
+ * NOERROR or NXDOMAIN. Names and records are not interpreted, but EDNS ends here (wire/dns/forwarding.ts). Source: Consul's agent/dns.go (handleRecurse,
  * recursorAddr).
  */
 
@@ -12,9 +12,10 @@ import { messageOf } from '../../base/message-of.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import { preferIpv4 } from '../../base/net/ip.ts'
 import { shuffle } from '../../base/random.ts'
-import { FLAG, isConclusive, rcodeOf } from '../../core/dns/message.ts'
+import { FLAG, isConclusive, RCODE, rcodeOf } from '../../core/dns/message.ts'
 import type { Address, Host } from '../../host/host.ts'
 import { decodeHeader, decodeMessage, encodeMessage } from '../../wire/dns/dns.ts'
+import { ForwardedMessage } from '../../wire/dns/forwarding.ts'
 import type { DnsConfig } from '../config/runtime.ts'
 
 const DNS_PORT = 53
@@ -29,7 +30,7 @@ const DEFAULT_TIMEOUT_MS = 2_000
 export type RecursorConfig = Pick<DnsConfig, 'recursors' | 'recursorStrategy' | 'recursorTimeout'>
 
 export interface Recursors {
-  /** Returns the first usable response, or undefined if all recursors fail. */
+  /** Returns the first usable response. If all recursors fail, it is a SERVFAIL that gives its reason, or undefined. */
   forward(message: Uint8Array, network: 'udp' | 'tcp'): Promise<Uint8Array | undefined>
   /**
    * Replaces the recursors.
@@ -54,20 +55,23 @@ export function makeRecursors(
       reportLimit(IN_FLIGHT_LIMIT, { max: DNS_RECURSIONS_MAX })
       return undefined
     }
+    const query = new ForwardedMessage(message)
+    let explained: Uint8Array | undefined
     inFlight += 1
     try {
       for (const server of inOrder ? servers : shuffle([...servers], host.random)) {
         const recursor = joinHostPort(server.host, server.port)
         try {
-          const received = await host.exchange(network, server, message, timeoutMs)
-          const answer = network === 'udp' ? repairTruncated(received, message) : received
-          // Decode the whole message, so that malformed responses are not forwarded.
-          const { flags } = decodeMessage(answer)
-          if (isConclusive(flags)) {
+          const response = await ask(server, network, query)
+          const { flags } = response.message
+          const rcode = (response.extendedRcode << 4) | rcodeOf(flags)
+          // The lower bits of BADVERS read as NOERROR.
+          if (response.extendedRcode === 0 && isConclusive(flags)) {
             log.debug('recurse succeeded for question', { recursor })
-            return answer
+            return response.asResponseTo(query)
           }
-          log.debug('recurse failed for question', { recursor, rcode: rcodeOf(flags) })
+          if (rcode === RCODE.serverFailure && response.hasExtendedError) explained ??= response.asResponseTo(query)
+          log.debug('recurse failed for question', { recursor, rcode })
         } catch (error) {
           log.error('recurse failed', { recursor, error: messageOf(error) })
         }
@@ -76,7 +80,20 @@ export function makeRecursors(
       inFlight -= 1
     }
     log.error('all resolvers failed for question from client')
-    return undefined
+    return explained
+  }
+
+  /** Decodes the whole response, so that a malformed one is not forwarded. */
+  async function ask(server: Address, network: 'udp' | 'tcp', query: ForwardedMessage): Promise<ForwardedMessage> {
+    const send = async (bytes: Uint8Array) => {
+      const received = await host.exchange!(network, server, bytes, timeoutMs)
+      return new ForwardedMessage(network === 'udp' ? repairTruncated(received, bytes) : received)
+    }
+    const response = await send(query.withoutHopOptions())
+    const { flags, edns } = response.message
+    // That is how a server without EDNS responds (RFC 6891 section 7). The client cannot learn it, so it cannot retry.
+    const lacksEdns = rcodeOf(flags) === RCODE.formatError && edns === undefined && query.message.edns !== undefined
+    return lacksEdns ? send(query.withoutEdns()) : response
   }
 
   return {
