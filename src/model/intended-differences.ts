@@ -180,6 +180,11 @@ export const INTENDED_DIFFERENCES = {
       return [rest(ours), rest(theirs)]
     },
   },
+  wanFirst: {
+    what: '`translate_wan_addrs`: a tagged WAN address beside a LAN address, or beside a copy of the plain address in `wan_ipv4` or `wan_ipv6`',
+    consul: 'may return the LAN or plain address, and ignores the ports of `wan_ipv4` and `wan_ipv6`',
+    proconsul: 'returns the WAN address with its own port; DNS chooses the address of a node as Consul does',
+  },
   unknownAddress: {
     what: 'DNS: reverse lookups of unknown addresses, without recursors',
     consul: 'SERVFAIL',
@@ -187,12 +192,13 @@ export const INTENDED_DIFFERENCES = {
     dns: ([ours, theirs]) => [has(ours, /^question \S+\.arpa\. /i) ? withRcode(ours, 3, 2) : ours, theirs],
   },
   emptyNonTerminal: {
-    what: 'DNS: `service.consul`, `dc1.consul`, `node.dc1.consul`, `grpc.port.consul` and the like, which only have names below them',
+    what: 'DNS: `service.consul`, `dc1.consul`, `node.dc1.consul`, `grpc.port.consul`, `_tcp.service.consul`, the parents of tags and node names with dots, and the like, which only have names below them',
     consul: 'NXDOMAIN',
     proconsul: 'NOERROR without records, so that resolvers with QNAME minimization continue',
     dns([ours, theirs]) {
       const isBranch = has(ours, /^question ([^.]+\.)?[^.]+\. /i) || has(ours, /^question [^.]+\.(dc|peer)\.[^.]+\. /i)
-      return [ours, isBranch ? withRcode(theirs, 3, 0) : theirs]
+      const isRfc2782 = has(ours, /^question _/) && has(ours, / rcode 0 /) && !has(ours, /^answers /)
+      return [ours, isBranch || isRfc2782 ? withRcode(theirs, 3, 0) : theirs]
     },
   },
   txtQuestions: {

@@ -15,11 +15,13 @@ export function* nodeLookup(task: Task, name: string, datacenter: string): Resol
   const { type } = question
   if (type !== TYPE.ANY && type !== TYPE.A && type !== TYPE.AAAA && type !== TYPE.TXT) return
   let node: Node | undefined
+  let isNonTerminal: boolean
   try {
     const args: Args<'Catalog.NodeServices'> = { Node: name, Token: zone.token, AllowStale: zone.allowStale }
     const located = withLocality(args, datacenter)
     const reply = yield* callWithMaxStale(task, 'Catalog.NodeServices', located)
     node = reply.NodeServices?.Node
+    isNonTerminal = reply.HasNodesBelow === true
     if (node === undefined || task.env.keepsSource) {
       answer.source = {
         resource: 'node',
@@ -35,7 +37,7 @@ export function* nodeLookup(task: Task, name: string, datacenter: string): Resol
     return
   }
   if (node === undefined) {
-    nameError(task)
+    if (!isNonTerminal) nameError(task)
     return
   }
   const ttl = zone.nodeTtlSeconds

@@ -96,18 +96,11 @@ suite('resolver', () => {
       return { ...META, Nodes: [] }
     }
     answer('Primary.WEB.service.DC2.consul.', TYPE.A, { token: 'secret', allowStale: false }, keep)
+    const args = { Datacenter: 'dc2', ServiceName: 'web', Token: 'secret', AllowStale: false }
     assert.deepEqual(requests, [
-      {
-        method: 'Health.ServiceNodes',
-        args: {
-          Datacenter: 'dc2',
-          ServiceName: 'web',
-          ServiceTags: ['primary'],
-          TagFilter: true,
-          Token: 'secret',
-          AllowStale: false,
-        },
-      },
+      { method: 'Health.ServiceNodes', args: { ...args, ServiceTags: ['primary'], TagFilter: true } },
+      // No instance has the tag, but a longer one may end with it.
+      { method: 'Health.ServiceNodes', args: { ...args, ServiceTags: [''], TagFilter: false } },
     ])
   })
 

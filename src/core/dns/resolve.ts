@@ -8,6 +8,7 @@ import { apex } from './apex.ts'
 import { FLAG, type Message, RCODE, type Resource, rcodeOf, TYPE } from './message.ts'
 import { labelsOf, parseForm, scopeOf } from './name.ts'
 import { nodeLookup } from './node.ts'
+import { isNonTerminal } from './non-terminals.ts'
 import { reverse } from './reverse.ts'
 import { queryLookup, serviceLookup } from './service.ts'
 import {
@@ -59,6 +60,11 @@ export function* resolve(query: Query, zone: Zone, env: ResolverEnv): Resolution
   if (question.type === TYPE.SOA || question.type === TYPE.NS) yield* apex(task)
   else if (question.type === TYPE.AXFR) answer.flags |= RCODE.notImplemented
   else yield* lookUpName(task, scope.below)
+  const isMissing =
+    rcodeOf(answer.flags) === RCODE.nameError &&
+    answer.answers.length === 0 &&
+    answer.error?.code !== 'no-path-to-datacenter'
+  if (isMissing && (yield* isNonTerminal(task, scope.below))) answer.flags &= ~RCODE.nameError
   // Negative answers need an SOA record so that resolvers can cache them (RFC 2308).
   const rcode = rcodeOf(answer.flags)
   if (answer.answers.length === 0 && (rcode === RCODE.success || rcode === RCODE.nameError)) {

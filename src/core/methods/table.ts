@@ -93,6 +93,32 @@ export type Read<M extends Method> = {
   run(txn: ReadTxn, args: Args<M>, authorizer: Authorizer): FoundOf<M>
   /** The same read in time slices, for results that can be too large for one event loop tick. */
   slices?(txn: ReadTxn, args: Args<M>, authorizer: Authorizer): Slices<FoundOf<M>>
+  /**
+   * A blocking query waits on while only the index of its result rises. This replaces what is compared for that, by
+   * default the result. With undefined, every higher index ends the wait.
+   */
+  compared?(found: FoundOf<M>, args: Args<M>): object | undefined
+}
+
+/** What a blocking query compares; see `Read.compared`. The server's memory may change in place. */
+export function comparedOf<M extends Method>(read: Read<M>, found: FoundOf<M>, args: Args<M>): object | undefined {
+  if (read.compared !== undefined) return read.compared(found, args)
+  return read.usesServerMemory ? undefined : withoutIndex(found as object)
+}
+
+/** A copy, since the dispatcher adds the query metadata to a result. */
+export const withoutIndex = (found: object): object => ({ ...found, Index: 0 })
+
+/**
+ * For the reads of keys. They watch exactly their keys, and clients take the wake-up of a list of names, or of an empty
+ * prefix, as the sign to read values.
+ */
+export function neverCompared<T extends Partial<MethodTable>>(table: T): T {
+  const entries = Object.entries(table).map(([name, method]) => [
+    name,
+    method.kind === 'read' ? { ...method, compared: () => undefined } : method,
+  ])
+  return Object.fromEntries(entries) as T
 }
 
 /** Defines a read from its sliced form. */

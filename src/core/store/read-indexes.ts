@@ -28,6 +28,7 @@ import { catalogOf } from './peering/imported.ts'
 const ROWS_MAX = 1 << 14
 /** Twice the pairs of metadata that an agent allows its node. The catalog allows any number. */
 const TRACKED_PAIRS_MAX = 128
+const DNS_NAME_CHARS_MAX = 253
 
 /** What changed about a name. */
 export type ReadSubject =
@@ -52,6 +53,8 @@ export type ReadSubject =
   | 'stray checks'
   /** The name, an ID or its first two digits, has come to mean another node, or none. */
   | 'node ID'
+  /** A node has come, gone or changed its spelling whose name ends with a dot and this name. */
+  | 'nodes below'
   /** Some node has changed in that respect. Its name is "". */
   | `node ${'count' | 'spelling' | 'fields'}`
   /** A node with checks has got or lost the pair `key:value`. With the name "": one with many pairs has changed. */
@@ -164,6 +167,15 @@ function ofNode(before: Node | undefined, after: Node | undefined, txn: ReadTxn)
   const keys: string[] = []
   if (before?.ID !== after?.ID) {
     for (const id of [before?.ID, after?.ID]) if (id) keys.push(keyOf('node ID', id), keyOf('node ID', id.slice(0, 2)))
+  }
+  if (before?.Node !== after?.Node) {
+    const name = (after ?? before)!.Node
+    for (
+      let dot = name.lastIndexOf('.');
+      dot > 0 && name.length - dot <= DNS_NAME_CHARS_MAX;
+      dot = name.lastIndexOf('.', dot - 1)
+    )
+      keys.push(keyOf('nodes below', name.slice(dot + 1)))
   }
   if (before === undefined || after === undefined) return [...keys, keyOf('node count', '')]
   if (before.Node !== after.Node) keys.push(keyOf('node spelling', ''))

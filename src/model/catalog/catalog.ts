@@ -109,6 +109,8 @@ export interface IndexedServiceNodes extends QueryMeta {
 
 export interface IndexedNodeServices extends QueryMeta {
   NodeServices: { Node: Node; Services: Record<string, NodeService> } | null
+  /** Without a node: the name of a readable one ends with a dot and the requested name. Consul never sets it. */
+  HasNodesBelow?: boolean
 }
 
 export interface IndexedNodeServiceList extends QueryMeta {

@@ -242,6 +242,7 @@ const indexedNodeServices = struct<IndexedNodeServices & Consistency>({
       Services: filled(map(nodeService), noServices),
     }),
   ),
+  HasNodesBelow: sparse(bool),
 })
 const indexedNodeServiceList = struct<IndexedNodeServiceList & Consistency>({
   ...QUERY_META,

@@ -128,7 +128,8 @@ suite('a large read', () => {
       const turns = makeLoop()
       const definition = sliced<'KVS.List'>(function* (txn) {
         yield* kvListSlices(txn, 'k/')
-        return { Index: txn.tableIndex('nodes'), Entries: null }
+        const Index = txn.tableIndex('nodes')
+        return { Index, Entries: Index === 0 ? null : [] }
       })
       const register = () => store.apply(store.applied + 1, { type: 'Register', body: { Node: 'n', Address: '::1' } })
       const wait = { minIndex: 1, until: 1e9 }

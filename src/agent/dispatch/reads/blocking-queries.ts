@@ -13,6 +13,7 @@ import { isAuthenticated } from '../../../model/acl/acl.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { Args, Method } from '../../../model/rpc.ts'
 import { staticToken } from '../../acl/resolved-token.ts'
+import { LastResults } from './last-results.ts'
 import { type GroupDeps, ReadGroup } from './read-group.ts'
 import { readNow } from './run-read.ts'
 import { type ReadToken, type Wait, WaitingRead } from './waiting-read.ts'
@@ -39,6 +40,7 @@ export class BlockingQueries implements GroupDeps {
   readonly store: Store
   readonly restoredAt: () => Index | undefined
   readonly stateAge: () => Nanos
+  readonly lastResults = new LastResults()
   stopped = false
   readonly #groups = new Map<string, ReadGroup>()
   /** In the order in which they became empty. */

@@ -1,10 +1,10 @@
 /**
  * Identical reads with identical permissions. However many wait, the group has one watch, runs once per change, and has
- * at most one sliced run in progress. It retains the index of its result, but not the result.
+ * at most one sliced run in progress. Its reads sleep through changes that leave the result equal (last-results.ts).
  */
 import { startActivity } from '../../../base/metrics/activity.ts'
 import type { Index, Nanos } from '../../../base/text/units.ts'
-import type { Read } from '../../../core/methods/table.ts'
+import { comparedOf, type FoundOf, type Read } from '../../../core/methods/table.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import { hasChangedRow } from '../../../core/store/engine/watch.ts'
 import type { Store, WatchSet } from '../../../core/store/store.ts'
@@ -12,11 +12,13 @@ import type { Cancel } from '../../../host/host.ts'
 import type { Scheduler } from '../../../host/scheduler.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import type { Args, Method } from '../../../model/rpc.ts'
+import type { LastResults } from './last-results.ts'
 import { readInSlices, readNow } from './run-read.ts'
 import { indexOf, type WaitDeps, type WaitingRead, type WaitOwner } from './waiting-read.ts'
 
 export interface GroupDeps extends WaitDeps {
   readonly scheduler: Scheduler
+  readonly lastResults: LastResults
   stateAge(): Nanos
   /** Runs a short task in its turn. */
   enqueue(task: () => void): void
@@ -117,6 +119,7 @@ export class ReadGroup implements WaitOwner {
   }
 
   close(): void {
+    this.#deps.lastResults.delete(this.key)
     const state = this.#state
     if (state.kind === 'watching') this.#enter(IDLE)
     else if (state.kind === 'running') this.#enter({ ...state, watch: undefined })
@@ -137,6 +140,7 @@ export class ReadGroup implements WaitOwner {
     const { value, watchSet } = traced
     if (value === undefined) return this.#runSliced(read, watchSet)
     const { applied, lastRestore } = this.#deps.store
+    this.#skipIfUnchanged(value, read.args, lastRestore)
     if (read.accepts(indexOf(value), lastRestore)) return read.end(value)
     if (this.#state.kind !== 'woken') {
       const watch = watchOf(this.#state) ?? this.#watch(watchSet)
@@ -156,6 +160,7 @@ export class ReadGroup implements WaitOwner {
     const { value, watchSet } = traced
     if (value === undefined) return this.#runSliced(read, watchSet)
     const { applied, lastRestore } = this.#deps.store
+    this.#skipIfUnchanged(value, read.args, lastRestore)
     if (this.#reads.size > 1 || !read.accepts(indexOf(value), lastRestore))
       this.#enter({ kind: 'watching', watch: this.#watch(watchSet), index: indexOf(value), readAt: applied })
     this.#offer(value, lastRestore, this.#deps.stateAge(), false)
@@ -193,6 +198,7 @@ export class ReadGroup implements WaitOwner {
         const isOutdated = this.#state.kind === 'outdated'
         const watch = watchOf(this.#state)
         this.#enter(watch ? { kind: 'watching', watch, index: indexOf(found), readAt: undefined } : IDLE)
+        if (this.#blocks && this.#reads.size > 0) this.#skipIfUnchanged(found, args, lastRestore)
         this.#offer(found, lastRestore, age, isOutdated)
       },
       (error: unknown) => {
@@ -211,6 +217,18 @@ export class ReadGroup implements WaitOwner {
     if (state.kind !== 'running' || state.watch === undefined) return
     const hasChanged = this.#deps.store.read((txn) => hasChangedRow(watchSet, snapshot, txn))
     this.#enter(hasChanged ? { kind: 'outdated', from: state.from } : { ...state, watch: this.#watch(watchSet) })
+  }
+
+  /**
+   * Lets the reads that hold the previous result wait beyond an equal one. A read with any other index may hold a result
+   * that this group has never seen, from another server or from between two runs.
+   */
+  #skipIfUnchanged(found: unknown, args: object, lastRestore: Store['lastRestore']): void {
+    const compared = comparedOf(this.#definition, found as FoundOf<Method>, args as Args<Method>)
+    if (compared === undefined) return
+    const index = indexOf(found)
+    const previous = this.#deps.lastResults.replace(this.key, { index, compared, lastRestore })
+    if (previous !== undefined) for (const read of this.#reads) read.skip(previous, index)
   }
 
   /** Gives a result to the reads that accept it. The first returns at once, and the others in their turn. */

@@ -95,6 +95,11 @@ export class WaitingRead {
     return minIndex === 0 || index > minIndex || this.#state === 'timed-out' || lastRestore !== this.#lastRestore
   }
 
+  /** The results with these two indexes are equal. */
+  skip(from: Index, to: Index): void {
+    if (this.#wait.minIndex === from) this.#wait.minIndex = to
+  }
+
   block(): void {
     if (this.#state !== 'new') return
     this.#state = 'blocked'

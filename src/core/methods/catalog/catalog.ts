@@ -4,17 +4,16 @@
  */
 
 import { REGISTERED_CHECKS_MAX } from '../../../base/limits/table.ts'
-import { SliceCounter, type Slices } from '../../../base/slices.ts'
+import type { Slices } from '../../../base/slices.ts'
 import { uuidError } from '../../../base/uuid.ts'
 import type {
   DeregisterRequest,
   Empty,
-  IndexedServices,
+  IndexedNodeServices,
   Node,
   NodeService,
   NodeSpecificRequest,
   RegisterRequest,
-  ServiceNode,
 } from '../../../model/catalog/catalog.ts'
 import { checkType } from '../../../model/catalog/check-settings.ts'
 import { isDrainMirror } from '../../../model/catalog/drain-check.ts'
@@ -32,24 +31,15 @@ import {
   NODE_SERVICE_FIELDS,
   SERVICE_NODE_FIELDS,
 } from '../../filter/filter.ts'
-import {
-  addressNodes,
-  type MetaFilters,
-  matchesMeta,
-  metaPairs,
-  nodeServiceList,
-  nodeServices,
-  nodes,
-  serviceNodes,
-  services,
-  servicesById,
-} from '../../store/catalog/catalog-reads.ts'
+import { addressNodes, nodeServiceList, nodes, serviceNodes, servicesById } from '../../store/catalog/catalog-reads.ts'
 import { drainHolding } from '../../store/catalog/drain-records.ts'
 import { overwriteOps } from '../../store/catalog/overwrite.ts'
 import { serviceAllowance } from '../../store/catalog/stored-nesting.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { filterRows } from '../../store/engine/slices.ts'
+import { nodeDomainPrefix } from '../../store/engine/tables.ts'
 import { anyGatewayServices, connectNodes } from '../../store/mesh/connect-reads.ts'
+import { readIndex } from '../../store/read-indexes.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { authorizeServiceRead } from '../mesh/stored-names.ts'
 import { type Env, type MethodTable, sliced } from '../table.ts'
@@ -59,10 +49,10 @@ import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
 import { limitCheck, limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
-import { flagHidden, hasMeta, instanceRows, nodeReader, readsAll, serviceRowReader } from './visibility.ts'
+import { serviceList } from './service-list.ts'
+import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './visibility.ts'
 
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
-const HIDDEN_NODE: Partial<ServiceNode> = { ID: '', Address: '', Datacenter: '', TaggedAddresses: null, NodeMeta: null }
 const DONE: Empty = {}
 
 export const catalogMethods = withPeerReads({
@@ -113,22 +103,7 @@ export const catalogMethods = withPeerReads({
     return found
   }),
 
-  'Catalog.ListServices': sliced<'Catalog.ListServices'>(function* (txn, args, authorizer) {
-    if (args.PeerName) throw refused('listing service names imported from a peer is not supported')
-    const filter = compileFilter(args.Filter, SERVICE_NODE_FIELDS)
-    const selects = filter !== undefined || hasMeta(args)
-    if (readsAll(authorizer, 'service') && (!selects || readsAll(authorizer, 'node')))
-      return yield* services(txn, args.NodeMetaFilters, filter && ((rows) => filter.select(rows)))
-    if (selects) return yield* selectedServices(txn, authorizer, args.NodeMetaFilters, filter)
-    const found = yield* services(txn)
-    const visibleRows: Record<string, string[]> = Object.create(null)
-    const slice = new SliceCounter()
-    for (const name of Object.keys(found.Services)) {
-      if (authorizer.allowed('service', 'read', name)) visibleRows[name] = found.Services[name]!
-      if (slice.full()) yield
-    }
-    return { Index: found.Index, Services: visibleRows }
-  }),
+  'Catalog.ListServices': serviceList,
 
   'Catalog.ServiceNodes': sliced<'Catalog.ServiceNodes'>(function* (txn, args, authorizer) {
     if (!args.ServiceName && !args.ServiceAddress) throw refused('Must provide service name')
@@ -167,10 +142,11 @@ export const catalogMethods = withPeerReads({
 
   'Catalog.NodeServices': sliced<'Catalog.NodeServices'>(function* (txn, args, authorizer) {
     const filter = nodeFilter(args)
-    if (authorizer.all && filter === undefined) return yield* nodeServices(txn, args.Node)
     const { Index, NodeServices: list } = yield* nodeServiceList(txn, args.Node)
     const { Node } = list
-    if (Node === null || !authorizer.allowed('node', 'read', Node.Node)) return { Index, NodeServices: null }
+    if (Node === null || !authorizer.allowed('node', 'read', Node.Node))
+      return missingNode(txn, authorizer, args.Node, Index)
+    if (authorizer.all && filter === undefined) return yield* servicesById({ Index, NodeServices: list })
     const Services = yield* visibleServices(list.Services ?? [], authorizer, filter)
     return yield* servicesById({ Index, NodeServices: { Node, Services } })
   }),
@@ -207,6 +183,21 @@ export const catalogMethods = withPeerReads({
   }),
 } satisfies Partial<MethodTable>)
 
+/** The nodes that one read examines for a readable one. */
+const NODES_BELOW_MAX = 1_000
+
+/** Tells DNS whether the name is the parent of a readable node's. It is the same for a hidden node as for none. */
+function missingNode(txn: ReadTxn, authorizer: Authorizer, name: string, index: number): Found<IndexedNodeServices> {
+  const Index = Math.max(index, readIndex(txn, 'nodes below', name))
+  let left = NODES_BELOW_MAX
+  for (const node of txn.by('nodes-by-domain', nodeDomainPrefix(name))) {
+    if (untracked(authorizer).allowed('node', 'read', node.Node))
+      return { Index, NodeServices: null, HasNodesBelow: true }
+    if (--left === 0) break
+  }
+  return { Index, NodeServices: null }
+}
+
 function* visibleServices(
   all: readonly NodeService[],
   authorizer: Authorizer,
@@ -219,27 +210,6 @@ function* visibleServices(
 function nodeFilter(args: NodeSpecificRequest): Filter | undefined {
   if (!args.Node) throw refused('Must provide node')
   return compileFilter(args.Filter, NODE_SERVICE_FIELDS)
-}
-
-/**
- * Lists the services that match the node meta and the filter. Listing a service needs no permission for its nodes, so
- * the fields of a node that the token may not read are blanked, except its name, before matching.
- */
-function* selectedServices(
-  txn: ReadTxn,
-  authorizer: Authorizer,
-  meta: MetaFilters,
-  filter: Filter | undefined,
-): Slices<Found<IndexedServices>> {
-  const required = metaPairs(meta)
-  const mayReadNode = nodeReader(txn, required.length > 0 ? authorizer : untracked(authorizer))
-  return yield* services(txn, null, function* (instances) {
-    const candidates = instances
-      .filter(({ ServiceName }) => authorizer.allowed('service', 'read', ServiceName))
-      .map((instance) => (mayReadNode(instance.Node) ? instance : { ...instance, ...HIDDEN_NODE }))
-      .filter(({ NodeMeta }) => matchesMeta(NodeMeta, required))
-    return filter === undefined ? candidates : yield* filter.select(candidates)
-  })
 }
 
 /** Validates a registration, fills in its defaults and merges `Check` into `Checks`, as the log stores it. */

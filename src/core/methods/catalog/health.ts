@@ -30,7 +30,7 @@ import { filterRows } from '../../store/engine/slices.ts'
 import { configKey, serviceNamePrefix } from '../../store/engine/tables.ts'
 import { apiGatewayInstances, connectInstancesInSlices, ingressInstances } from '../../store/mesh/connect-reads.ts'
 import { refused, requirePermission } from '../errors.ts'
-import { type MethodTable, sliced } from '../table.ts'
+import { type MethodTable, sliced, withoutIndex } from '../table.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedInstances } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
@@ -67,35 +67,44 @@ export const healthMethods = withPeerReads({
     return yield* sortChecks(txn, args, yield* visible(txn, found, authorizer, filter))
   }),
 
-  'Health.ServiceNodes': sliced<'Health.ServiceNodes'>(function* (txn, args, authorizer) {
-    if (args.ServiceName === '') throw refused('Must provide service name')
-    if (args.Connect === true || args.Ingress === true)
-      requirePermission(authorizer, 'service', 'read', args.ServiceName)
-    const filter = compileFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS, () => isSubsetFilter(txn, args))
-    const found = yield* instancesFor(txn, args)
-    const mayRead = (instance: CheckServiceNode) => mayReadInstance(authorizer, instance)
-    const mayReadAll = readsAll(authorizer, 'node') && readsAll(authorizer, 'service')
-    if ((args.TagFilter || hasMeta(args)) && !mayReadAll) {
-      const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
-      const candidates = (yield* instancesFor(txn, unfiltered)).Nodes ?? []
-      if ((yield* filterRows(candidates, mayRead)).length < candidates.length) found.Nodes ??= []
-    }
-    if (found.Nodes === null) return found
-    if (!mayReadAll) found.Nodes = yield* filterRows(found.Nodes, mayRead)
-    if (args.MergeCentralConfig) {
-      found.Index = mergedIndex(txn, found.Index)
-      found.Nodes = yield* mergedInstances(txn, found.Nodes)
-    }
-    if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
-    if (args.HealthFilterType) {
-      const fails = ({ Status }: HealthCheck) =>
-        Status === 'critical' || (args.HealthFilterType !== EXCLUDE_CRITICAL && Status !== 'passing')
-      found.Nodes = yield* filterRows(found.Nodes, ({ Checks }) => !Checks?.some(fails))
-    }
-    if (args.Source?.Node) yield* sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
-    return found
-  }),
+  'Health.ServiceNodes': {
+    compared: comparedInstances,
+    ...sliced<'Health.ServiceNodes'>(function* (txn, args, authorizer) {
+      if (args.ServiceName === '') throw refused('Must provide service name')
+      if (args.Connect === true || args.Ingress === true)
+        requirePermission(authorizer, 'service', 'read', args.ServiceName)
+      const filter = compileFilter(args.Filter, CHECK_SERVICE_NODE_FIELDS, () => isSubsetFilter(txn, args))
+      const found = yield* instancesFor(txn, args)
+      const mayRead = (instance: CheckServiceNode) => mayReadInstance(authorizer, instance)
+      const mayReadAll = readsAll(authorizer, 'node') && readsAll(authorizer, 'service')
+      if ((args.TagFilter || hasMeta(args)) && !mayReadAll) {
+        const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
+        const candidates = (yield* instancesFor(txn, unfiltered)).Nodes ?? []
+        if ((yield* filterRows(candidates, mayRead)).length < candidates.length) found.Nodes ??= []
+      }
+      if (found.Nodes === null) return found
+      if (!mayReadAll) found.Nodes = yield* filterRows(found.Nodes, mayRead)
+      if (args.MergeCentralConfig) {
+        found.Index = mergedIndex(txn, found.Index)
+        found.Nodes = yield* mergedInstances(txn, found.Nodes)
+      }
+      if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
+      if (args.HealthFilterType) {
+        const fails = ({ Status }: HealthCheck) =>
+          Status === 'critical' || (args.HealthFilterType !== EXCLUDE_CRITICAL && Status !== 'passing')
+        found.Nodes = yield* filterRows(found.Nodes, ({ Checks }) => !Checks?.some(fails))
+      }
+      if (args.Source?.Node) yield* sortByDistance(txn, args, found.Nodes, (instance) => instance.Node.Node)
+      return found
+    }),
+  },
 } satisfies Partial<MethodTable>)
+
+/** The index of a service that has instances is its own, so the most common watch needs no comparison. */
+function comparedInstances(found: Found<IndexedCheckServiceNodes>, args: ServiceSpecificRequest): object | undefined {
+  const hasOwnIndex = Boolean(found.Nodes?.length) && !args.Connect && !args.Ingress && !args.MergeCentralConfig
+  return hasOwnIndex ? undefined : withoutIndex(found)
+}
 
 /** As in Consul, a Connect query takes precedence over a tag filter, and a tag filter over an ingress query. */
 function* instancesFor(txn: ReadTxn, args: ServiceSpecificRequest): Slices<Found<IndexedCheckServiceNodes>> {

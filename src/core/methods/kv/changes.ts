@@ -4,7 +4,7 @@ import { kvKey } from '../../store/engine/tables.ts'
 import { changesAfter } from '../../store/kv-history/changes.ts'
 import { historyIndex } from '../../store/kv-history/reads.ts'
 import { requirePermission } from '../errors.ts'
-import { type MethodTable, sliced } from '../table.ts'
+import { type MethodTable, neverCompared, sliced } from '../table.ts'
 import { readable } from './kv.ts'
 
 const CHANGES_MAX = 10_000
@@ -17,7 +17,7 @@ export interface ChangesSettings {
 }
 
 export function kvChangesMethods(settings: ChangesSettings = {}): Pick<MethodTable, 'KVS.Changes'> {
-  return {
+  return neverCompared({
     'KVS.Changes': sliced<'KVS.Changes'>(function* (txn, args, authorizer) {
       const { Key, After, AfterKey, Checked, Now, Limit } = args
       if (settings.needsList) requirePermission(authorizer, 'key', 'list', Key)
@@ -38,5 +38,5 @@ export function kvChangesMethods(settings: ChangesSettings = {}): Pick<MethodTab
       const isNews = batch.Changes !== null || batch.Gone !== null
       return { ...batch, Index: isNews ? Math.max(after.index + 1, batch.Through, 2) : after.index }
     }),
-  }
+  })
 }

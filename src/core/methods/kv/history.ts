@@ -37,14 +37,14 @@ import {
 } from '../../store/kv-history/reads.ts'
 import { exclusionsIn } from '../../store/kv-history/retention.ts'
 import { refused, requirePermission } from '../errors.ts'
-import { type Env, type MethodTable, sliced } from '../table.ts'
+import { type Env, type MethodTable, neverCompared, sliced } from '../table.ts'
 import { readable } from './kv.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 
 /** @param listPolicy whether listing requires `key:list` (acl.enable_key_list_policy) */
 export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.Deleted' | 'KVS.GetAt'> {
-  return {
+  return neverCompared({
     'KVS.Deleted': sliced<'KVS.Deleted'>(function* (txn, { Key, Limit }, authorizer) {
       if (listPolicy) requirePermission(authorizer, 'key', 'list', Key)
       const Index = Math.max(txn.tableIndex('kvs'), historyIndex(txn), droppedOfDeletedIndex(txn))
@@ -63,10 +63,10 @@ export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.
       if (!args.KeysOnly) return { Index, Entries: entries, Keys: null, Gone: null }
       return { Index, Entries: null, Keys: yield* keysOf(entries, Key, args.Separator), Gone: null }
     }),
-  }
+  })
 }
 
-export const kvHistoryMethods = {
+export const kvHistoryMethods = neverCompared({
   ...treeHistoryMethods(false),
 
   'KVS.History': sliced<'KVS.History'>(function* (txn, { Key, Before, Limit }, authorizer) {
@@ -127,7 +127,7 @@ export const kvHistoryMethods = {
     },
     reply: () => true,
   },
-} satisfies Partial<MethodTable>
+} satisfies Partial<MethodTable>)
 
 /** With a separator, each key ends after its first occurrence past the prefix. */
 function* keysOf(entries: readonly DirEntry[], prefix: string, separator: string): Slices<string[]> {

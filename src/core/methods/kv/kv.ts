@@ -11,7 +11,7 @@ import { NO_TXN_OP, type TxnOutcome } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { kvGet, kvKeysSlices, kvListSlices, lockSessionError } from '../../store/kv/kv.ts'
 import { refused, requirePermission } from '../errors.ts'
-import { type MethodTable, sliced } from '../table.ts'
+import { type MethodTable, neverCompared, sliced } from '../table.ts'
 import { isContested } from './contested-locks.ts'
 import { mayExpire, txnProposal, validateExpireAfter, withoutExpiry } from './expiry.ts'
 import { takesDelayedSlot } from './semaphore.ts'
@@ -29,7 +29,7 @@ const OPS: Record<KVOp, true> = {
 
 const APPLY_FAILED = 'raft apply failed: '
 
-export const kvMethods = {
+export const kvMethods = neverCompared({
   'KVS.Apply': {
     kind: 'write',
     errorPrefix: APPLY_FAILED,
@@ -73,10 +73,10 @@ export const kvMethods = {
   'KVS.ListKeys': sliced<'KVS.ListKeys'>((txn, args, authorizer) =>
     kvKeysSlices(txn, args.Prefix, args.Seperator, readable(authorizer)),
   ),
-} satisfies Partial<MethodTable>
+} satisfies Partial<MethodTable>)
 
 /** Replaces the list methods when listing requires `key:list` (acl.enable_key_list_policy). */
-export const keyListPolicyMethods: Pick<MethodTable, 'KVS.List' | 'KVS.ListKeys'> = {
+export const keyListPolicyMethods: Pick<MethodTable, 'KVS.List' | 'KVS.ListKeys'> = neverCompared({
   'KVS.List': sliced<'KVS.List'>((txn, args, authorizer) => {
     requirePermission(authorizer, 'key', 'list', args.Key)
     return kvMethods['KVS.List'].slices!(txn, args, authorizer)
@@ -85,7 +85,7 @@ export const keyListPolicyMethods: Pick<MethodTable, 'KVS.List' | 'KVS.ListKeys'
     requirePermission(authorizer, 'key', 'list', args.Prefix)
     return kvMethods['KVS.ListKeys'].slices!(txn, args, authorizer)
   }),
-}
+})
 
 /** Converts the result of a put that was logged as a transaction to that of the KVS command. */
 function resultOfPut(op: KVOp, { response: { Errors }, isUnmet }: TxnOutcome): Result {

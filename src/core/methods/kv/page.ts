@@ -2,11 +2,11 @@
 import { readableKeys } from '../../acl/readable-keys.ts'
 import { kvCountSlices, kvPageSlices } from '../../store/kv/pages.ts'
 import { requirePermission } from '../errors.ts'
-import { type MethodTable, sliced } from '../table.ts'
+import { type MethodTable, neverCompared, sliced } from '../table.ts'
 
 /** @param needsList listing requires `key:list` on the prefix (acl.enable_key_list_policy) */
 export function kvPageMethods(needsList: boolean): Pick<MethodTable, 'KVS.Page' | 'KVS.Count'> {
-  return {
+  return neverCompared({
     'KVS.Page': sliced<'KVS.Page'>((txn, args, authorizer) => {
       if (needsList) requirePermission(authorizer, 'key', 'list', args.Prefix)
       return kvPageSlices(txn, args, readableKeys(authorizer, args.Prefix))
@@ -15,5 +15,5 @@ export function kvPageMethods(needsList: boolean): Pick<MethodTable, 'KVS.Page' 
       if (needsList) requirePermission(authorizer, 'key', 'list', args.Prefix)
       return kvCountSlices(txn, args, readableKeys(authorizer, args.Prefix))
     }),
-  }
+  })
 }

@@ -25,7 +25,7 @@ import {
   TRUST_BUNDLE_INDEX_KEY,
 } from '../../store/peering/peering.ts'
 import { refused, requirePermission } from '../errors.ts'
-import type { MethodTable } from '../table.ts'
+import { type MethodTable, withoutIndex } from '../table.ts'
 
 const DONE: Empty = {}
 
@@ -73,6 +73,7 @@ export function peeringReads(lookup: StreamLookup) {
         const row = peeringByName(txn, Name)
         return row === undefined ? { Index, Peering: null } : withStatus(txn, row)
       },
+      compared: (found) => (found.Peering === null ? withoutIndex(found) : undefined),
     },
   } satisfies Partial<MethodTable>
 }

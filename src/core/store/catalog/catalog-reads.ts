@@ -189,12 +189,7 @@ function reachableAt(service: NodeService, address: string): boolean {
   return false
 }
 
-/** Returns a node's services by ID. The node is given by name, UUID or unique UUID prefix. */
-export function* nodeServices(txn: ReadTxn, nameOrId: string): Slices<Found<IndexedNodeServices>> {
-  return yield* servicesById(yield* nodeServiceList(txn, nameOrId))
-}
-
-/** Turns the result of `nodeServiceList` into that of `nodeServices`. */
+/** Indexes the result of `nodeServiceList` by service ID. */
 export function* servicesById({
   Index,
   NodeServices: list,
@@ -209,7 +204,7 @@ export function* servicesById({
   return { Index, NodeServices: { Node: list.Node, Services } }
 }
 
-/** Like `nodeServices`, but returns a list. */
+/** Lists a node's services. The node is given by name, UUID or unique UUID prefix. */
 export function* nodeServiceList(txn: ReadTxn, nameOrId: string): Slices<Found<IndexedNodeServiceList>> {
   const { Index, node } = findNode(txn, nameOrId)
   if (node === undefined) return { Index, NodeServices: { Node: null, Services: null } }

@@ -89,6 +89,8 @@ export type TableName = keyof Tables
 export interface Indexes {
   /** Lower-cased node id \0 node, of nodes that have one. */
   'nodes-by-id': 'nodes'
+  /** The labels of the node's name from right to left, of names with a dot. */
+  'nodes-by-domain': 'nodes'
   /** service name \0 node \0 service id */
   'services-by-name': 'services'
   /** service name \0 node \0 check id, checks of services only */
@@ -106,6 +108,7 @@ export interface Indexes {
   'services-by-destination': 'services'
   // Like the local catalog's indexes, prefixed with the peer name and \0.
   'imported-nodes-by-id': 'imported-nodes'
+  'imported-nodes-by-domain': 'imported-nodes'
   'imported-services-by-name': 'imported-services'
   'imported-services-by-destination': 'imported-services'
   'imported-checks-by-service': 'imported-checks'

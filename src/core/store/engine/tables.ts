@@ -159,6 +159,13 @@ export function sessionPrefix(session: string): string {
   return `${fold(session)}\0`
 }
 
+/** Prefix in `nodes-by-domain` of the nodes whose names end with a dot and this name. */
+export function nodeDomainPrefix(name: string): string {
+  return `${reversedLabels(name)}.`
+}
+
+const reversedLabels = (name: string): string => fold(name).split('.').reverse().join('.')
+
 /** Prefix of the one node with this id in `nodes-by-id`. */
 export function nodeIdPrefix(id: string): string {
   return `${fold(id)}\0`
@@ -185,6 +192,7 @@ const CATALOG: { [T in 'nodes' | 'services' | 'checks']: TableSpec<T> } = {
     key: (row) => fold(row.Node),
     indexes: [
       { name: 'nodes-by-id', key: (row) => (row.ID === '' ? undefined : `${fold(row.ID)}\0${fold(row.Node)}`) },
+      { name: 'nodes-by-domain', key: (row) => (row.Node.includes('.') ? reversedLabels(row.Node) : undefined) },
     ],
   },
   services: {
@@ -364,12 +372,14 @@ export const TABLE_NAMES = Object.keys(TABLES) as TableName[]
 /** The table of each index. */
 export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'nodes-by-id': 'nodes',
+  'nodes-by-domain': 'nodes',
   'services-by-name': 'services',
   'checks-by-service': 'checks',
   'checks-of-sessions': 'checks',
   'checks-by-node-service': 'checks',
   'checks-by-status': 'checks',
   'imported-nodes-by-id': 'imported-nodes',
+  'imported-nodes-by-domain': 'imported-nodes',
   'imported-services-by-name': 'imported-services',
   'imported-services-by-destination': 'imported-services',
   'imported-checks-by-service': 'imported-checks',
