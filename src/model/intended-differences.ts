@@ -201,6 +201,11 @@ export const INTENDED_DIFFERENCES = {
       return [ours, isBranch || isRfc2782 ? withRcode(theirs, 3, 0) : theirs]
     },
   },
+  iterativeNs: {
+    what: 'DNS: NS questions below the domain, without the RD flag',
+    consul: "the domain's NS records, which BIND rejects",
+    proconsul: 'NOERROR without records',
+  },
   txtQuestions: {
     what: 'DNS: TXT questions for a service or prepared query',
     consul: 'get addresses too',

@@ -107,6 +107,7 @@ export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
     const udpSize = Math.max(UDP_SIZE_DEFAULT, edns?.udpSize ?? 0)
     const query: Query = { question: request.questions[0]!, network, udpSize, ednsBytes: ednsBytes(edns), clientIp }
     if (edns?.subnet !== undefined) query.subnet = edns.subnet.address
+    if ((request.flags & FLAG.recursionDesired) === 0) query.isIterative = true
     env.unixTime = Math.floor(backend.date() / 1000)
     const startedAt = backend.now()
     const meter = query.question.type === TYPE_PTR ? addresses : names

@@ -13,9 +13,12 @@ const NAME_SERVERS_MAX = 3
 const SERVERS_SERVICE = 'consul'
 const NOT_A_HOST_NAME = /[^A-Za-z0-9\\-]/
 
-export function* apex(task: Task): Resolution<void> {
+/** @param below the name without the domain */
+export function* apex(task: Task, below: string): Resolution<void> {
   const { zone, answer, query, domain } = task
   const wantsSoa = query.question.type === TYPE.SOA
+  // A resolver that minimizes its queries looks for a zone cut here, and rejects the NS records of another name.
+  if (!wantsSoa && below !== '' && query.isIterative) return
   // Use exactly the queried name: forwarding resolvers reject an answer with any other.
   if (wantsSoa) answer.answers.push({ ...soa(task), name: query.question.name })
   const servers = wantsSoa ? answer.authority : answer.answers

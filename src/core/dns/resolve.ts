@@ -57,7 +57,7 @@ export function* resolve(query: Query, zone: Zone, env: ResolverEnv): Resolution
     yield* reverse(task, name)
     return answer
   }
-  if (question.type === TYPE.SOA || question.type === TYPE.NS) yield* apex(task)
+  if (question.type === TYPE.SOA || question.type === TYPE.NS) yield* apex(task, scope.below)
   else if (question.type === TYPE.AXFR) answer.flags |= RCODE.notImplemented
   else yield* lookUpName(task, scope.below)
   const isMissing =

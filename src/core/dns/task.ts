@@ -49,6 +49,8 @@ export interface Query {
   clientIp?: string
   /** EDNS client subnet address, 4 or 16 bytes (RFC 7871). */
   subnet?: Uint8Array
+  /** The RD flag is clear, as in the queries of a resolver that follows delegations. */
+  isIterative?: true
 }
 
 export interface ResolverEnv {

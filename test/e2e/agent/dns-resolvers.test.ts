@@ -1,13 +1,13 @@
 /**
- * What resolvers need of a real agent: c-ares behind a recursor with DNS cookies, and empty non-terminals, which reveal
+ * What resolvers need of a real agent: none of a recursor's DNS cookies, and empty non-terminals, which reveal
  * only names that the DNS token may read.
  */
 import assert from 'node:assert/strict'
-import { Resolver } from 'node:dns/promises'
 import { after, before, test } from 'node:test'
-import dnsPacket, { type OptAnswer, type RecordType } from 'dns-packet'
+import dnsPacket, { type OptAnswer, type Packet, type RecordType } from 'dns-packet'
 import type { Listener } from '../../../src/host/host.ts'
 import { listenUdp } from '../../../src/host/net/udp.ts'
+import { queryRaw } from '../../support/dns-bytes.ts'
 import { queryDns } from '../../support/dns-client.ts'
 import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts'
 
@@ -81,11 +81,32 @@ after(async () => {
   await recursor.close()
 })
 
-test("c-ares resolves the agent's own names after a name of a recursor that has cookies", async () => {
-  const resolver = new Resolver({ timeout: 5_000, tries: 2 })
-  resolver.setServers([`127.0.0.1:${client.ports.dns}`])
-  assert.deepEqual(await resolver.resolve4('example.com'), ['192.0.2.1'])
-  assert.deepEqual(await resolver.resolve4('web.service.consul'), ['10.0.0.1'])
+async function exchange(query: Packet): Promise<Packet> {
+  const bytes = dnsPacket.encode({ type: 'query', id: 1, ...query })
+  const response = await queryRaw(`127.0.0.1:${client.ports.dns}`, { line: '', bytes, network: 'udp', random: false })
+  return dnsPacket.decode(Buffer.from(response!))
+}
+
+test("no response has a server cookie, after which c-ares would discard the agent's own", async () => {
+  const opt = { type: 'OPT', name: '.', udpPayloadSize: 1232, options: [{ code: COOKIE, data: Buffer.alloc(8, 7) }] }
+  for (const name of ['example.com', 'web.service.consul']) {
+    const { answers, additionals } = await exchange({
+      flags: dnsPacket.RECURSION_DESIRED,
+      questions: [{ type: 'A', name }],
+      additionals: [opt as unknown as OptAnswer],
+    })
+    assert.deepEqual([answers!.length, (additionals!.at(-1) as OptAnswer).options], [1, []], name)
+  }
+})
+
+test('a resolver that looks for zone cuts finds none below the domain', async () => {
+  const found = async (name: string, flags: number) => {
+    const { answers, authorities } = await exchange({ flags, questions: [{ type: 'NS', name }] })
+    return [...answers!, ...authorities!].map(({ type }) => type)
+  }
+  assert.deepEqual(await found('service.consul', 0), ['SOA'])
+  await cluster.until('the server is in the catalog', async () => (await found('consul', 0))[0] === 'NS')
+  assert.deepEqual(await found('service.consul', dnsPacket.RECURSION_DESIRED), ['NS'])
 })
 
 const PARENTS = [
