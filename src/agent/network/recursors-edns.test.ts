@@ -59,6 +59,14 @@ test('a response has an OPT record exactly if its query has one', async () => {
   assert.deepEqual((await forward(query(opt([])), response(0, glue))).answer, response(0, glue, opt([], { flags: 0 })))
 })
 
+test('a response that is cut off after a record stays well-formed', async () => {
+  const head = { type: 'response', id: 7, flags: dnsPacket.TRUNCATED_RESPONSE, questions } as const
+  const one = dnsPacket.encode({ ...head, answers: [glue] })
+  const cut = dnsPacket.encode({ ...head, answers: [glue, glue], additionals: [opt([])] }).subarray(0, one.length)
+  const { answer } = await forward(query(opt([])), cut)
+  assert.deepEqual(answer, dnsPacket.encode({ ...head, answers: [glue], additionals: [opt([], { flags: 0 })] }))
+})
+
 test('an extended response code is a failure, whatever its lower bits are', async () => {
   for (const lower of [RCODE.success, RCODE.nameError, 7]) {
     const good = response(0, glue, opt([]))

@@ -16,6 +16,7 @@ const OPTION_EXTENDED_ERROR = 15
 /** SIG(0) and TSIG. */
 const SIGNATURE_TYPES = new Set([24, 250])
 const HEADER_BYTES = 12
+const COUNTS_AT = 4
 const ADDITIONAL_COUNT_AT = 10
 /** Type, class, TTL and data length. */
 const RECORD_FIELDS_BYTES = 10
@@ -114,7 +115,9 @@ export class ForwardedMessage {
     if (rest === undefined) return this.bytes
     const others = isMoved ? plain.additional.length : this.#additionals - (opt === undefined ? 0 : 1)
     const edited = Buffer.concat(record === undefined ? [rest] : [rest, record])
-    put16(edited, ADDITIONAL_COUNT_AT, others + (record === undefined ? 0 : 1))
+    // A truncated message may declare records that it lacks.
+    const counts = [plain.questions.length, plain.answers.length, plain.authority.length, others + (record ? 1 : 0)]
+    for (const [i, count] of counts.entries()) put16(edited, COUNTS_AT + 2 * i, count)
     return edited
   }
 }
