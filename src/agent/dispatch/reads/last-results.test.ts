@@ -16,7 +16,10 @@ function setUp(otherNodes: number) {
     timers.push(run)
     return () => {}
   }
-  const reads = new BlockingQueries(withScheduler({ now: () => 0, soon: setImmediate, wake }), store)
+  const reads = new BlockingQueries(
+    withScheduler({ now: () => 0, soon: (run: () => void) => void setImmediate(run), wake }),
+    store,
+  )
   const register = (Node: string, rack: string) =>
     store.apply(store.applied + 1, { type: 'Register', body: { Node, Address: '::1', NodeMeta: { rack } } })
   for (let i = 0; i <= otherNodes; i++) register(`n${i}`, i === 0 ? 'a' : 'b')
