@@ -1,8 +1,12 @@
 /** Why a health check fails, for `consul doctor` with and without a name. */
 import { SERF_HEALTH } from '../../model/catalog/health.ts'
 
+const USE_ADDRESS = "Use an IP address, or a name that resolves on the agent's machine."
+const BYPASS_PROXY =
+  "Add the check's host to no_proxy in the agent's environment, and stop and start the agent. Or let the proxy pass the check."
+
 /**
- * By a check's output: the cause with `%` for the match's group, and the remedy. The output itself is not printed, since
+ * By a check's output: the cause with `%` for each of the match's groups, and the remedy. The output itself is not printed, since
  * applications write it and it may hold their secrets.
  */
 const CAUSES: readonly [output: RegExp, cause: string, remedy: string][] = [
@@ -10,6 +14,37 @@ const CAUSES: readonly [output: RegExp, cause: string, remedy: string][] = [
     /^TTL expired/,
     'its TTL has expired',
     'The application must update the check more often than its TTL, at the agent where it is registered.',
+  ],
+  [
+    /^HTTP \w+ \S+: (403|407) [^:()]{0,64}\(via proxy ([\w.:[\]-]+)\)/,
+    "the check's request is refused with HTTP % on its way through the proxy %",
+    BYPASS_PROXY,
+  ],
+  [
+    /^HTTP \w+ \S+: (40[015]|50[0234]) [^:()]{0,64}\(via proxy ([\w.:[\]-]+)\)/,
+    'the check gets HTTP % from the proxy % or from the application behind it',
+    `${BYPASS_PROXY} If the status stays, read the application's log.`,
+  ],
+  [
+    /^(?=.*proxyconnect tcp: ).* \(via proxy ([\w.:[\]-]+)\)$/,
+    'the proxy % does not connect the check to the application',
+    BYPASS_PROXY,
+  ],
+  [
+    /^(?=.*context deadline exceeded).* \(via proxy ([\w.:[\]-]+)\)$/,
+    'the check gets no response in time through the proxy %',
+    BYPASS_PROXY,
+  ],
+  // The second form is Consul's.
+  [
+    /^(?:docker engine: |create exec failed ).*: permission denied$/,
+    "the agent's user may not open the socket of the Docker engine",
+    "Add the agent's user to the group of that socket, usually docker, and stop and start the agent.",
+  ],
+  [
+    /^(?:(?:docker engine: |create exec failed ).*: dial |un(?:able to parse|supported scheme in) docker host)/,
+    'the agent finds no Docker engine for the check',
+    "Start the engine, or set DOCKER_HOST in the agent's environment. An agent in a container needs the engine's socket mounted.",
   ],
   [
     /^HTTP \w+ \S+: (40[13]) /,
@@ -37,16 +72,19 @@ const CAUSES: readonly [output: RegExp, cause: string, remedy: string][] = [
     'the check and the application speak different protocols',
     "Correct the check's scheme or port.",
   ],
+  // Go puts the name server after the name.
+  [
+    /dial (?:tcp|udp): lookup ([\w.-]{1,253}\.consul\.?)[: ]/i,
+    "the agent's machine does not resolve the check's host name %",
+    'Checks use the resolver of the system, not the agent\'s own DNS. Use an IP address, or run "consul dns setup" on that machine.',
+  ],
+  [/dial (?:tcp|udp): lookup ([\w.-]{1,254})[: ]/, "the agent cannot resolve the check's host name %", USE_ADDRESS],
   [
     /x509|tls:/,
     'the TLS handshake with the application fails',
     'Set tls_server_name in the check, let the agent trust its CA (enable_agent_tls_for_checks), or set tls_skip_verify.',
   ],
-  [
-    /lookup |no such host/,
-    "the agent cannot resolve the check's host name",
-    "Use an IP address, or a name that resolves on the agent's machine.",
-  ],
+  [/lookup |no such host/, "the agent cannot resolve the check's host name", USE_ADDRESS],
   [
     /((?:127\.0\.0\.1|\[::1\]):\d+): connect: connection refused/,
     "nothing listens at % on the agent's own machine",
@@ -79,7 +117,8 @@ export function causeOf({ CheckID, Output }: { CheckID: string; Output: string }
   const found = CheckID === SERF_HEALTH ? undefined : CAUSES.find(([pattern]) => pattern.test(Output))
   if (found === undefined) return {}
   const [pattern, cause, remedy] = found
-  return { cause: cause.replace('%', () => pattern.exec(Output)?.[1] ?? ''), remedy }
+  const groups = pattern.exec(Output)!.slice(1)
+  return { cause: cause.replaceAll('%', () => groups.shift() ?? ''), remedy }
 }
 
 /** The cause that all have, if there is one, and each remedy once. */

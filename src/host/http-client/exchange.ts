@@ -3,12 +3,13 @@
  * fails if the body is incomplete. `client.ts` adds the timeout and redirects.
  */
 import type { Duplex, Readable } from 'node:stream'
+import { setTimeout as delay } from 'node:timers/promises'
 import { quoteGo } from '../../base/go/quote.ts'
 import { GzipBody } from './gzip-body.ts'
 import { negotiate, selectedProtocol } from './negotiate.ts'
 import { type OpenOptions, openConnection } from './open.ts'
 import { type HttpRequest, prepareRequest, requestBytes, validateHeaders } from './request.ts'
-import { BodyError } from './request-error.ts'
+import { BodyError, UnprocessedError } from './request-error.ts'
 import { type ResponseHead, type ResponseLimits, ResponseReader } from './response-reader.ts'
 import { type Received, roundTrip } from './round-trip.ts'
 import { asciiHost, type HttpUrl } from './url.ts'
@@ -27,6 +28,8 @@ export interface ExchangeOptions extends Omit<OpenOptions, 'protocol'> {
   allowPartialBody?: boolean
   /** Does not ask for a compressed response. */
   disableCompression?: boolean
+  /** Lets the server choose between HTTP/2 and HTTP/1.1, as Go's client does. By default, HTTP/1.1 is preferred. */
+  offersHttp2?: boolean
   /** Replaces `openConnection`. */
   connect?: ((url: HttpUrl, options: OpenOptions) => Promise<Connection>) | undefined
   limits?: ResponseLimits | undefined
@@ -34,16 +37,35 @@ export interface ExchangeOptions extends Omit<OpenOptions, 'protocol'> {
   upload?: { size: number; start(socket: Duplex, response: ResponseReader): void } | undefined
 }
 
+/** The pause before each repetition of a request that an HTTP/2 server has not processed, as in Go's client. */
+const RETRY_DELAYS_MS = [0, 1_000, 2_000, 4_000, 8_000, 16_000, 32_000]
+
 /** @throws BodyError, or an error for `describeRequestError` if there is no response */
 export async function exchange(request: HttpRequest, options: ExchangeOptions): Promise<ResponseHead> {
+  const { signal } = options
+  for (const delayMs of RETRY_DELAYS_MS) {
+    try {
+      return await attempt(request, options)
+    } catch (error) {
+      if (!(error instanceof UnprocessedError)) throw error
+      // The refusal says more than the timeout.
+      await delay(delayMs, undefined, { signal }).catch(() => Promise.reject(error))
+    }
+  }
+  return attempt(request, options)
+}
+
+async function attempt(request: HttpRequest, options: ExchangeOptions): Promise<ResponseHead> {
   const { signal, limits, upload, skipBody = () => false } = options
   signal.throwIfAborted()
   const invalid = validateHeaders(request.headers) ?? validateTarget(request.url)
   if (invalid !== undefined) throw new Error(invalid)
   const prepared = prepareRequest(request, !options.disableCompression, upload?.size)
-  const offer = (protocol: string) => open(request.url, options, protocol)
+  const offer = (protocol: OpenOptions['protocol']) => open(request.url, options, protocol)
   const mayUseHttp2 = request.url.scheme === 'https' && upload === undefined
-  const { socket, proxy } = await (mayUseHttp2 ? negotiate(request.url.host, offer) : offer('http/1.1'))
+  const { socket, proxy } = await (mayUseHttp2 && !options.offersHttp2
+    ? negotiate(request.url.host, offer)
+    : offer(mayUseHttp2 ? ['h2', 'http/1.1'] : 'http/1.1'))
   // Errors reach the round trip while they matter.
   socket.on('error', ignore)
   let gzip: GzipBody | undefined
@@ -77,7 +99,7 @@ export async function exchange(request: HttpRequest, options: ExchangeOptions): 
 
 function ignore(): void {}
 
-function open(url: HttpUrl, options: ExchangeOptions, protocol: string): Promise<Connection> {
+function open(url: HttpUrl, options: ExchangeOptions, protocol: OpenOptions['protocol']): Promise<Connection> {
   const { tls, timeoutMs, signal, selectProxy, connect = openConnection } = options
   // Resolvers, proxies and certificates know an internationalized name by its ASCII form.
   const host = asciiHost(url.host) || url.host

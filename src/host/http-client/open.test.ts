@@ -93,7 +93,10 @@ test('checks use the proxy from the environment, except for loopback addresses',
   assert.deepEqual(https, { status: 'passing', output: 'HTTP GET https://shop.example/a: 200 OK Output: direct' })
   assert.deepEqual(requests, ['CONNECT shop.example:443 shop.example:443 ', 'GET /a shop.example '])
 
-  assert.equal((await http('https://refused.example/')).output, 'Get "https://refused.example/": Not this one')
+  assert.equal(
+    (await http('https://refused.example/')).output,
+    `Get "https://refused.example/": proxyconnect tcp: ${at(proxy)} did not connect to refused.example:443: 403 Not this one (via proxy ${at(proxy)})`,
+  )
   assert.equal((await http(`https://${at(secure)}/`)).status, 'passing')
   assert.deepEqual(requests, [`GET / ${at(secure)} `])
 })

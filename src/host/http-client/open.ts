@@ -3,6 +3,7 @@
  * HTTPS requests tunnel through the proxy. Sources: Go's net/http/transport.go (dialConn); RFC 1928, 1929.
  */
 import type { Socket } from 'node:net'
+import { systemErrorMessage } from '../../base/errno.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { ProbeTls } from '../../model/catalog/check-settings.ts'
 import { type DialTarget, dialTcp, dialUnix } from '../net/dial.ts'
@@ -16,8 +17,8 @@ import { authorizationOf, type HttpUrl, hostAndPort } from './url.ts'
 
 export interface OpenOptions {
   tls: ProbeTls
-  /** The ALPN protocol. */
-  protocol: string
+  /** What to offer in ALPN. */
+  protocol: string | readonly string[]
   timeoutMs: Millis
   signal: AbortSignal
   selectProxy?: ProxySelector | undefined
@@ -32,7 +33,7 @@ export interface Opened {
   proxy?: { authorization: string }
 }
 
-/** The proxy could not be reached; see `cause`. */
+/** The proxy could not be reached, or has not opened the tunnel; see `cause`. */
 export class ProxyError extends Error {
   override name = 'ProxyError'
 }
@@ -51,7 +52,7 @@ export async function openConnection(url: HttpUrl, options: OpenOptions): Promis
 
 /**
  * Opens a raw byte stream to the URL's host, directly or through a proxy.
- * @throws the errors of `dialTcp`; ProxyError; an error with the proxy's message
+ * @throws the errors of `dialTcp`; ProxyError
  */
 export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<Socket> {
   const { signal, selectProxy = proxyFor } = options
@@ -64,7 +65,9 @@ export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<So
     return socket
   } catch (error) {
     socket.destroy()
-    throw error
+    signal.throwIfAborted()
+    const reason = `${fullAddress(proxy)} did not connect to ${fullAddress(url)}: ${systemErrorMessage(error)}`
+    throw new ProxyError(reason, { cause: new Error(reason, { cause: error }) })
   }
 }
 
@@ -106,5 +109,5 @@ async function tunnel(socket: Socket, to: string, authorization: string, signal:
   )
   const reader = new ResponseReader('CONNECT', () => {})
   await roundTrip(socket, request, reader, { signal, skipBody: () => true })
-  if (reader.status !== 200) throw new Error(reader.reason.slice('200 '.length) || 'unknown status code')
+  if (reader.status !== 200) throw new Error(reader.reason)
 }

@@ -96,7 +96,7 @@ test('an internationalized host reaches a proxy in its ASCII form', async (t) =>
   await once(proxy.listen(0, '127.0.0.1'), 'listening')
   t.after(() => proxy.close())
   const proxyUrl = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
-  await assert.rejects(get('https://büro.invalid/', { proxyUrl }), /: xn--bro-hoa\.invalid:443$/)
+  await assert.rejects(get('https://büro.invalid/', { proxyUrl }), /: 403 xn--bro-hoa\.invalid:443$/)
 })
 
 test('with readsBody, the status is a response although the body is late, cut off or too large', async (t) => {

@@ -16,6 +16,11 @@ export class BodyError extends Error {
   }
 }
 
+/** An HTTP/2 server has declined the request without acting on it, so any request may be sent again. */
+export class UnprocessedError extends Error {
+  override name = 'UnprocessedError'
+}
+
 export function describeRequestError(url: HttpUrl, error: unknown): string {
   if (error instanceof BodyError) return describeRequestError(url, error.cause)
   if (error instanceof ProxyError) return `proxyconnect tcp: ${describeRequestError(url, error.cause)}`

@@ -1,75 +1,103 @@
-/** Sends one request over HTTP/2, for servers that do not support HTTP/1. The connection is closed afterwards. */
+/** Sends one request over HTTP/2, and closes the connection. Source: golang.org/x/net/http2/transport.go. */
 
 import { STATUS_CODES } from 'node:http'
-import { connect, constants, type IncomingHttpHeaders } from 'node:http2'
 import type { Duplex, Readable } from 'node:stream'
-import { utf8AsLatin1 } from '../../base/text/text.ts'
-import { CLIENT_OPTIONS } from '../http2/session.ts'
+import { quoteGo } from '../../base/go/quote.ts'
+import { type ClientEvent, ClientSession } from '../../wire/http2/client-session.ts'
+import { ERROR, errorName } from '../../wire/http2/errors.ts'
+import { converse } from '../http2/converse.ts'
 import type { HttpRequest, PreparedRequest } from './request.ts'
+import { UnprocessedError } from './request-error.ts'
 import { CutOffError, type ResponseHead } from './response-reader.ts'
 import type { Received, RoundTripOptions } from './round-trip.ts'
 import { requestTarget } from './url.ts'
 
 /** Connection-specific headers, which HTTP/2 forbids. */
-const HTTP1_ONLY_HEADERS = /^(?:connection|keep-alive|proxy-connection|upgrade|te|host)$/i
+const HTTP1_ONLY_HEADERS = /^(?:connection|keep-alive|proxy-connection|upgrade)$/i
+const INTERIM_RESPONSES_MAX = 5
 
-/** The HTTP/2 counterpart of `roundTrip`. @param onChunk receives each body chunk, with the response head */
-export function roundTripHttp2(
+/**
+ * The HTTP/2 counterpart of `roundTrip`.
+ * @param onChunk receives each body chunk, with the response head
+ * @throws also UnprocessedError
+ */
+export async function roundTripHttp2(
   socket: Duplex,
-  { method, url }: HttpRequest,
-  { host, fields, content }: PreparedRequest,
+  request: HttpRequest,
+  prepared: PreparedRequest,
   onChunk: (chunk: Uint8Array, response: ResponseHead, source: Readable) => void,
   { signal, skipBody }: RoundTripOptions,
 ): Promise<Received> {
-  return new Promise((resolve, reject) => {
-    signal.throwIfAborted()
-    const session = connect('https://localhost', { ...CLIENT_OPTIONS, createConnection: () => socket })
-    let response: ResponseHead | undefined
-    const end = (error?: unknown) => {
-      signal.removeEventListener('abort', stop)
-      session.destroy()
-      if (response === undefined) reject(error ?? new CutOffError('unexpected EOF'))
-      else resolve({ response, bodyError: error })
+  const session = new ClientSession()
+  session.request(fieldsOf(request, prepared), prepared.content)
+  let response: ResponseHead | undefined
+  let interimResponses = 0
+  /** What `content-length` still announces. */
+  let missingBytes: number | undefined
+
+  function complete(head: ResponseHead): Received {
+    return { response: head, bodyError: missingBytes ? new CutOffError('unexpected EOF') : undefined }
+  }
+
+  function onHeaders({ header, endStream }: ClientEvent & { kind: 'headers' }): Received | undefined {
+    if (response !== undefined) return endStream ? complete(response) : undefined
+    const status = header(':status') ?? ''
+    if (!/^\d{3}$/.test(status)) throw new Error(`malformed response from server: status ${quoteGo(status)}`)
+    if (status.startsWith('1')) {
+      if (++interimResponses > INTERIM_RESPONSES_MAX) throw new Error('http2: too many 1xx informational responses')
+      if (endStream) throw new Error('1xx informational response with END_STREAM flag')
+      return undefined
     }
-    const stop = () => end(signal.reason)
-    signal.addEventListener('abort', stop, { once: true })
-    session.on('error', end)
-    const headers: Record<string, string[]> = {}
-    for (const [name, value] of fields) {
-      const lower = name.toLowerCase()
-      if (!HTTP1_ONLY_HEADERS.test(name)) headers[lower] = [...(headers[lower] ?? []), utf8AsLatin1(value)]
+    response = { status: Number(status), reason: `${status} ${STATUS_CODES[status] ?? ''}`, header }
+    if (request.method === 'HEAD' || skipBody(response)) return complete(response)
+    const length = header('content-length') ?? ''
+    if (/^\d+$/.test(length) && status !== '204' && status !== '304') missingBytes = Number(length)
+    return endStream ? complete(response) : undefined
+  }
+
+  function onData({ chunk, endStream }: ClientEvent & { kind: 'data' }): Received | undefined {
+    if (response === undefined) throw new Error('http2: received DATA before a HEADERS frame')
+    const announced = chunk.subarray(0, missingBytes)
+    if (announced.length > 0) onChunk(announced, response, socket)
+    if (announced.length < chunk.length) {
+      throw new Error('net/http: server replied with more than declared Content-Length; truncated')
     }
-    const path = utf8AsLatin1(requestTarget(url))
-    const pseudoHeaders = { ':method': method, ':path': path, ':scheme': 'https', ':authority': host }
-    const stream = session.request({ ...pseudoHeaders, ...headers }, { endStream: content.length === 0 })
-    stream.on('response', (received) => {
-      response = toResponseHead(received)
-      if (skipBody(response)) end()
+    if (missingBytes !== undefined) missingBytes -= chunk.length
+    return endStream ? complete(response) : undefined
+  }
+
+  try {
+    return await converse(socket, session, signal, (event) => {
+      if (event.kind === 'headers') return onHeaders(event)
+      if (event.kind === 'data') return onData(event)
+      if (event.kind === 'reset') throw resetError(event.code)
+      if (event.kind !== 'unprocessed') return undefined
+      throw new UnprocessedError("http2: Transport received Server's graceful shutdown GOAWAY")
     })
-    let size = 0
-    stream.on('data', (chunk: Uint8Array) => {
-      size += chunk.length
-      try {
-        if (response !== undefined) onChunk(chunk, response, stream)
-      } catch (error) {
-        end(error)
-      }
-    })
-    stream.on('error', end).on('close', () => {
-      // Node ends the stream without an error when the connection is lost, or the server cancels the stream.
-      const isComplete = stream.rstCode === constants.NGHTTP2_NO_ERROR && size >= announcedSize(method, response)
-      end(isComplete ? undefined : new CutOffError('unexpected EOF'))
-    })
-    if (content.length > 0) stream.end(content)
-  })
+  } catch (error) {
+    const cause = error instanceof CutOffError ? cutOffError(session) : error
+    if (response === undefined) throw cause
+    return { response, bodyError: cause }
+  }
 }
 
-function announcedSize(method: string, response: ResponseHead | undefined): number {
-  const hasBody = method !== 'HEAD' && response?.status !== 204 && response?.status !== 304
-  return hasBody ? Number(response?.header('content-length') ?? 0) : 0
+function fieldsOf({ method, url }: HttpRequest, { host, fields }: PreparedRequest): string[] {
+  const allowed = fields
+    .map(([name, value]) => [name.toLowerCase(), value] as const)
+    .filter(([name, value]) => !HTTP1_ONLY_HEADERS.test(name) && (name !== 'te' || value === 'trailers'))
+  return [':authority', host, ':method', method, ':path', requestTarget(url), ':scheme', 'https', ...allowed.flat()]
 }
 
-function toResponseHead(headers: IncomingHttpHeaders & { ':status'?: number }): ResponseHead {
-  const status = headers[':status'] ?? 0
-  return { status, reason: `${status} ${STATUS_CODES[status] ?? ''}`, header: (name) => headers[name]?.toString() }
+/** Some servers say PROTOCOL_ERROR where they mean REFUSED_STREAM, so Go's client takes the two alike. */
+function resetError(code: number): Error {
+  const message = `stream error: stream ID 1; ${errorName(code)}; received from peer`
+  return code === ERROR.refusedStream || code === ERROR.protocol ? new UnprocessedError(message) : new Error(message)
+}
+
+/** Go's error for a connection that the server has closed. */
+function cutOffError({ goaway }: ClientSession): CutOffError {
+  if (goaway === undefined) return new CutOffError('unexpected EOF')
+  const { lastStreamId, code, debug } = goaway
+  const details = `LastStreamID=${lastStreamId}, ErrCode=${errorName(code)}, debug=${quoteGo(debug)}`
+  return new CutOffError(`http2: server sent GOAWAY and closed the connection; ${details}`)
 }

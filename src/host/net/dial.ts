@@ -5,6 +5,8 @@
  */
 import { once } from 'node:events'
 import { connect, isIP, type Socket } from 'node:net'
+import { codeOf } from '../../base/errno.ts'
+import { messageOf } from '../../base/message-of.ts'
 import { PORT_MAX } from '../../base/net/host-port.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
@@ -45,7 +47,19 @@ export async function dialTcp(
     })
   }
   if (isIP(host) !== 0) return connectTo(host, port, signal)
-  return dialAddresses(await untilAborted(resolve(host), signal), port, timeoutMs, signal)
+  return dialAddresses(await resolvedInTime(host, resolve(host), signal), port, timeoutMs, signal)
+}
+
+/** @throws the lookup's error; after an abort, its reason as such an error, so that a silent resolver is named */
+export function resolvedInTime(name: string, lookup: Promise<string[]>, signal: AbortSignal): Promise<string[]> {
+  return untilAborted(lookup, signal).catch((error: unknown) => {
+    if (error !== signal.reason) throw error
+    throw Object.assign(new Error(messageOf(error), { cause: error }), {
+      code: codeOf(error),
+      syscall: 'getaddrinfo',
+      hostname: name,
+    })
+  })
 }
 
 /**

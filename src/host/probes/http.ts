@@ -11,6 +11,7 @@ import { selectedProtocol } from '../http-client/negotiate.ts'
 import { dialTargetOf } from '../http-client/open.ts'
 import type { RedirectPolicy } from '../http-client/redirects.ts'
 import type { ResponseLimits } from '../http-client/response-reader.ts'
+import { ProxyNote } from './proxy-note.ts'
 import type { Restriction } from './restriction.ts'
 import { Tail } from './tail.ts'
 
@@ -29,6 +30,7 @@ export async function probeHttp(
 ): Promise<ProbeResult> {
   const { method, url, body } = probe
   const output = new Tail(probe.outputMax)
+  const proxy = new ProxyNote()
   const policy = restriction === undefined ? {} : RESTRICTED_REDIRECTS
   const options: ClientOptions = {
     tls: probe.tls,
@@ -36,6 +38,9 @@ export async function probeHttp(
     signal,
     redirects: probe.redirects ? policy : undefined,
     allowPartialBody: true,
+    // A service may accept HTTP/1.1 in the handshake, and yet serve the check only over HTTP/2.
+    offersHttp2: true,
+    selectProxy: proxy.selectProxy,
     onBody: (chunk) => output.add(chunk),
     ...(restriction && restricted(restriction)),
   }
@@ -43,9 +48,10 @@ export async function probeHttp(
     const { status, reason } = await send({ method, url, headers: headersOf(probe.headers), body }, options)
     const health = status >= 200 && status <= 299 ? 'passing' : status === 429 ? 'warning' : 'critical'
     const text = requestSecrets(url, probe.headers).reduce(withoutSecret, output.text())
-    return { status: health, output: `HTTP ${method} ${withoutUrlSecrets(url)}: ${reason} Output: ${text}` }
+    const via = health === 'passing' ? '' : proxy.text
+    return { status: health, output: `HTTP ${method} ${withoutUrlSecrets(url)}: ${reason}${via} Output: ${text}` }
   } catch (error) {
-    return { status: 'critical', output: messageOf(error) }
+    return { status: 'critical', output: messageOf(error) + proxy.text }
   }
 }
 

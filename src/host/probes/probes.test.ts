@@ -13,6 +13,8 @@ import { after, before, suite, test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { IMITATED_MAC } from '../../../test/support/system-features.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
+import { frame, settings } from '../../wire/http2/client.testing.ts'
+import { FRAME } from '../../wire/http2/frames.ts'
 import { runProbe } from './probes.ts'
 
 const NEVER = new AbortController().signal
@@ -375,7 +377,7 @@ suite('HTTP/2', () => {
 
   test('gRPC is critical on any other response', async () => {
     for (const [status, ...replies] of [
-      ['UNKNOWN', [], [0, 0, 0, 0, 0], [1, 0, 0, 0, 2, 8, 1], [0, 0, 0, 9, 9, 8, 1]],
+      ['UNKNOWN', [0, 0, 0, 0, 0]],
       ['NOT_SERVING', [0, 0, 0, 0, 2, 8, 2]],
       ['SERVICE_UNKNOWN', [0, 0, 0, 0, 2, 8, 3]],
     ] as [string, ...number[][]][]) {
@@ -383,6 +385,17 @@ suite('HTTP/2', () => {
         respondWith(reply)
         assert.deepEqual(await grpc(), { status: 'critical', output: `gRPC ${address} serving status: ${status}` })
       }
+    }
+    for (const [reason, reply] of [
+      [/has no message$/, []],
+      [/Decompressor is not installed/, [1, 0, 0, 0, 2, 8, 1]],
+      [/unexpected EOF$/, [0, 0, 0, 9, 9, 8, 1]],
+      [/failed to unmarshal/, [0, 0, 0, 0, 1, 8]],
+      [/ResourceExhausted/, [0, 9, 9, 9, 9]],
+    ] as [RegExp, number[]][]) {
+      respondWith(reply)
+      const { status, output } = await grpc()
+      assert.deepEqual([status, reason.test(output)], ['critical', true], output)
     }
     respondWith([], '5', 'unknown%20service')
     assert.equal((await grpc()).output, 'rpc error: code = NotFound desc = unknown service')
@@ -395,6 +408,23 @@ suite('HTTP/2', () => {
     assert.match((await grpc({ timeout: 1_000 })).output, /code = DeadlineExceeded/)
     const nowhere = CLOSED_ADDRESS
     assert.match((await grpc({ target: nowhere })).output, /Unavailable.*dial tcp .*: connect: connection refused/)
+  })
+
+  test('gRPC connects again, a few times, to a server that starts with a GOAWAY', async (t) => {
+    let draining = 0
+    const listener = createTcp((socket) => {
+      const goaway = frame(FRAME.goaway, 0, 0, new Uint8Array(8))
+      if (draining-- > 0) socket.resume().end(Buffer.concat([settings(), goaway]))
+      else server.emit('connection', socket)
+    })
+    const target = await listening(listener)
+    t.after(() => listener.close())
+    respondWith([0, 0, 0, 0, 2, 8, 1])
+    draining = 2
+    assert.equal((await grpc({ target })).status, 'passing')
+    draining = 100
+    assert.match((await grpc({ target })).output, /Unavailable desc = the connection is draining$/)
+    assert.equal(draining, 96)
   })
 
   test('gRPC dials a Unix socket', async (t) => {

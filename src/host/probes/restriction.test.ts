@@ -5,7 +5,7 @@ import dns from 'node:dns/promises'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer as createHttp } from 'node:http'
-import { createServer as createHttp2, createSecureServer, type ServerHttp2Stream } from 'node:http2'
+import { constants, createServer as createHttp2, createSecureServer, type ServerHttp2Stream } from 'node:http2'
 import { syncBuiltinESMExports } from 'node:module'
 import { type AddressInfo, createServer as createTcp, type Server, type Socket } from 'node:net'
 import { suite, type TestContext, test } from 'node:test'
@@ -179,9 +179,12 @@ suite('allowed networks of probes', LINUX, () => {
     await assertUnreached()
   })
 
-  test('the retry with HTTP/2 is checked too', async (t) => {
+  test('the retry of a refused HTTP/2 stream is checked too', async (t) => {
     const { port, assertUnreached } = await forbidden(t)
-    const { sockets } = await listen(t, createSecureServer(KEYS), ALLOWED, port)
+    const server = createSecureServer(KEYS).on('stream', (stream: ServerHttp2Stream) => {
+      stream.on('error', () => {}).close(constants.NGHTTP2_REFUSED_STREAM)
+    })
+    const { sockets } = await listen(t, server, ALLOWED, port)
     resolveTo(t, [ALLOWED], [FORBIDDEN])
     assert.equal((await run(http(`https://web.test:${port}/`))).refused, true)
     assert.equal(sockets.length, 1)

@@ -8,9 +8,8 @@ import type { AllowedNetworks } from '../../base/net/allowed-networks.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { withoutUrlSecrets } from '../../base/text/url-secrets.ts'
 import type { ProbeResult, ProbeTls } from '../../model/catalog/check-settings.ts'
-import { type DialTarget, dialAddresses, LOOPBACK, resolveHost } from '../net/dial.ts'
+import { type DialTarget, dialAddresses, LOOPBACK, resolvedInTime, resolveHost } from '../net/dial.ts'
 import { type InputBudget, LimitedInput } from '../net/limited-input.ts'
-import { untilAborted } from '../sleep.ts'
 import { upgradeToTls } from '../tls/tls.ts'
 
 /** Limits of what a probe reads on all its connections, TLS handshakes included. */
@@ -44,7 +43,7 @@ export class Restriction {
   async addressesOf(host: string, signal: AbortSignal): Promise<string[]> {
     if (host.length > NAME_LENGTH_MAX) throw new Error(`host name exceeds ${NAME_LENGTH_MAX} characters`)
     const isName = host !== '' && isIP(host) === 0
-    const addresses = isName ? await untilAborted(resolveHost(host, signal), signal) : [host || LOOPBACK]
+    const addresses = isName ? await resolvedInTime(host, resolveHost(host, signal), signal) : [host || LOOPBACK]
     const allowed = addresses.slice(0, CHECKED_MAX).filter((address) => this.#networks.allows(address))
     if (allowed.length > 0) return allowed.slice(0, TRIED_MAX)
     const subject = isName ? `${host} resolves to ${addresses[0]}, which` : addresses[0]
@@ -89,7 +88,7 @@ export class Restriction {
 export interface ConnectOptions {
   tls: ProbeTls | null
   /** For ALPN; "" for none. */
-  protocol: string
+  protocol: string | readonly string[]
   timeoutMs: Millis
   signal: AbortSignal
 }

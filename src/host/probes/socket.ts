@@ -10,8 +10,7 @@ import { systemErrorMessage } from '../../base/errno.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
-import { type DialTarget, dialTcp, LOOPBACK, resolveHost } from '../net/dial.ts'
-import { untilAborted } from '../sleep.ts'
+import { type DialTarget, dialTcp, LOOPBACK, resolvedInTime, resolveHost } from '../net/dial.ts'
 import { dialTls } from '../tls/tls.ts'
 import { dialErrorText, dialTarget, errorFields, handshakeErrorText } from './errors.ts'
 import { leadsNowhere } from './forwarded-port.ts'
@@ -33,7 +32,7 @@ export async function probeTcp(
     return critical(messageOf(error))
   }
   const controller = new AbortController()
-  const timer = setTimeout(() => controller.abort(new Error(`dial tcp ${address}: i/o timeout`)), timeout)
+  const timer = setTimeout(() => controller.abort(new Error('i/o timeout')), timeout)
   const stop = () => controller.abort(new Error('abandoned'))
   signal.addEventListener('abort', stop, { once: true })
   if (signal.aborted) stop()
@@ -50,7 +49,7 @@ export async function probeTcp(
     return { status: 'passing', output: `${tls === null ? 'TCP' : 'TCP+TLS'} connect ${address}: Success` }
   } catch (error) {
     const { syscall } = errorFields(error)
-    const isDial = syscall === 'connect' || syscall === 'getaddrinfo'
+    const isDial = syscall === 'connect' || syscall === 'getaddrinfo' || error === controller.signal.reason
     return critical(isDial ? dialErrorText('tcp', address, error) : handshakeErrorText(error))
   } finally {
     clearTimeout(timer)
@@ -97,8 +96,9 @@ export async function probeUdp(
 async function addressesOf(host: string, timeoutMs: number, restriction?: Restriction): Promise<string[]> {
   if (restriction === undefined && (host === '' || isIP(host) !== 0)) return [host || LOOPBACK]
   const expiry = new AbortController()
-  const timer = setTimeout(() => expiry.abort(new Error(`dial udp: lookup ${host}: i/o timeout`)), timeoutMs)
-  const addresses = restriction?.addressesOf(host, expiry.signal) ?? untilAborted(resolveHost(host), expiry.signal)
+  const timer = setTimeout(() => expiry.abort(new Error('i/o timeout')), timeoutMs)
+  const addresses =
+    restriction?.addressesOf(host, expiry.signal) ?? resolvedInTime(host, resolveHost(host), expiry.signal)
   return addresses.finally(() => clearTimeout(timer))
 }
 

@@ -15,7 +15,7 @@ export interface ConnectOptions {
   /** The name that the server's certificate must be valid for, also sent as SNI. Undefined accepts any name. */
   name: string | undefined
   /** For ALPN. */
-  protocol?: string
+  protocol?: string | readonly string[]
   signal?: AbortSignal
   socketOptions?: { highWaterMark: number }
 }
@@ -40,7 +40,7 @@ export function connectTls(plain: Duplex, options: ConnectOptions): Promise<Conn
       ...options.socketOptions,
       socket: plain,
       secureContext: context,
-      ...(protocol && { ALPNProtocols: [protocol] }),
+      ...(protocol && { ALPNProtocols: [protocol].flat() }),
       // RFC 6066 forbids a trailing dot, which Node would send.
       ...(name !== undefined && isIP(name) === 0 && { servername: name.replace(/\.$/, '') }),
       // Verified below, instead of by OpenSSL and Node.

@@ -22,8 +22,8 @@ export interface TlsClientOptions {
   ca?: string
   /** A client certificate, and trust anchors that take precedence over `ca`. Parsed once per object. */
   credentials?: ProbeCredentials
-  /** For ALPN: "h2", "http/1.1"; "" for none. */
-  protocol: string
+  /** For ALPN: "h2", "http/1.1", or a list of them; "" for none. */
+  protocol: string | readonly string[]
 }
 
 /** @throws the dial error, or the errors of `connectTls` */

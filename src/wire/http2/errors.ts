@@ -24,3 +24,13 @@ export class ConnectionError extends Error {
     this.code = code
   }
 }
+
+const NAMES = [
+  ...['NO_ERROR', 'PROTOCOL_ERROR', 'INTERNAL_ERROR', 'FLOW_CONTROL_ERROR', 'SETTINGS_TIMEOUT', 'STREAM_CLOSED'],
+  ...['FRAME_SIZE_ERROR', 'REFUSED_STREAM', 'CANCEL', 'COMPRESSION_ERROR', 'CONNECT_ERROR', 'ENHANCE_YOUR_CALM'],
+  ...['INADEQUATE_SECURITY', 'HTTP_1_1_REQUIRED'],
+]
+
+export function errorName(code: number): string {
+  return NAMES[code] ?? `unknown error code 0x${code.toString(16)}`
+}

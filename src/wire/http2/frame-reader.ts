@@ -1,5 +1,5 @@
 /**
- * Splits a client's bytes into frames, and checks all that does not depend on the connection's state: the preface,
+ * Splits a peer's bytes into frames, and checks all that does not depend on the connection's state: the preface,
  * sizes, padding, and whether the type needs a stream (RFC 9113 sections 3.4, 4 and 6). The reader is a cursor: its
  * fields describe the current frame, so that reading allocates nothing.
  */
@@ -21,7 +21,12 @@ export class FrameReader {
   end = 0
   /** Offset of the next frame. */
   #at = 0
-  #sawPreface = false
+  #sawPreface: boolean
+
+  /** @param peer only a client starts with the preface */
+  constructor(peer: 'client' | 'server' = 'client') {
+    this.#sawPreface = peer === 'server'
+  }
 
   append(chunk: Buffer): void {
     this.bytes = this.#at === this.bytes.length ? chunk : Buffer.concat([this.bytes.subarray(this.#at), chunk])
@@ -63,7 +68,7 @@ export class FrameReader {
     return this.bytes.subarray(this.start, this.end)
   }
 
-  /** The increment of a WINDOW_UPDATE frame. */
+  /** The increment of a WINDOW_UPDATE frame, or the last stream ID of a GOAWAY. */
   increment(): number {
     return this.#uint31(this.start)
   }
@@ -103,7 +108,7 @@ export class FrameReader {
       case FRAME.settings:
         return expect(streamId === 0, this.has(FLAG.ack) ? length === 0 : length % SETTING_BYTES === 0)
       case FRAME.pushPromise:
-        throw new ConnectionError(ERROR.protocol, 'PUSH_PROMISE from a client')
+        throw new ConnectionError(ERROR.protocol, 'unexpected PUSH_PROMISE')
       case FRAME.ping:
         return expect(streamId === 0, length === 8)
       case FRAME.goaway:

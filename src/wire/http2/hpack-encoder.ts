@@ -1,5 +1,5 @@
 /**
- * Encodes the header blocks of responses (RFC 7541). Most fields repeat on a connection, and then take one byte each. A
+ * Encodes header blocks (RFC 7541). Most fields repeat on a connection, and then take one byte each. A
  * new value enters the dynamic table only when it is sent twice in a row, so values that change with each response do
  * not evict the others. Literals are not Huffman-coded: they are few and short.
  */

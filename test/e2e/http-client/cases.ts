@@ -150,15 +150,12 @@ const HTTP2: Record<string, Case> = Object.fromEntries(
     'a lost connection': { stream: (s, cut) => begin(s, {}, cut) },
     'a body shorter than announced': {
       stream: (s) => begin(s, { 'content-length': 5 }, () => s.end()),
-      differs: worded('Stream closed with error code NGHTTP2_PROTOCOL_ERROR'),
     },
     'a stream that fails': {
       stream: (s) => begin(s, {}, () => s.destroy(new Error('failed'))),
-      differs: worded('Stream closed with error code NGHTTP2_INTERNAL_ERROR'),
     },
     'a session that ends with an error': {
       stream: (s) => begin(s, {}, () => s.session!.destroy(undefined, constants.NGHTTP2_INTERNAL_ERROR)),
-      differs: worded('unexpected EOF'),
     },
     'stalls in the body': { ending: 'stall', stream: (s) => begin(s, {}, () => {}) },
   }).map(([name, each]) => [`HTTP/2 only: ${name}`, { ...each, origin: 'h2' }]),

@@ -11,6 +11,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { createServer as createTls, type TlsOptions } from 'node:tls'
 import { gzipSync } from 'node:zlib'
 import { startAgentProcess } from '../../support/process.ts'
+import { HTTP2_CASES } from './http2-targets.ts'
 
 export interface Verdict {
   status: string
@@ -229,6 +230,7 @@ export const CASES: Record<string, Case> = {
     serve: replyAndClose(`${OK}\r\n`),
   },
   'h2ping: nobody': { check: { H2PING: '127.0.0.86:1', H2PingUseTLS: false }, serve: echoes },
+  ...HTTP2_CASES,
 }
 
 /** Starts the server of each case. @returns the checks with their addresses, and a function that normalizes results */
