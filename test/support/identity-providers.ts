@@ -64,7 +64,10 @@ export interface Provider {
     id: string
     secret: string
     /** The only way in which the token endpoint accepts this client. */
-    authentication: 'client_secret_basic' | 'client_secret_post' | { key: SigningKey; audience: string }
+    authentication:
+      | 'client_secret_basic'
+      | 'client_secret_post'
+      | { key: SigningKey; audience: string; header?: JsonObject }
   }
   /** It checks a challenge either way. */
   advertisesPkce: boolean
@@ -72,6 +75,8 @@ export interface Provider {
   keys: SigningKey[]
   /** Claims that are added to the ID token's defaults. */
   claims: JsonObject
+  /** Writes a successful response of the token endpoint, instead of the usual JSON. */
+  writeTokens?: ((tokens: Record<string, string>, response: ServerResponse) => void) | undefined
   /** Additional claims of the userinfo endpoint. */
   info: JsonObject
   /** Whether it denies every login. */
@@ -145,7 +150,8 @@ export async function startProvider(host = '127.0.0.1'): Promise<Provider> {
         }
         const claims = { iss: url, aud: provider.client.id, sub: 'someone', nonce: code!.nonce, ...provider.claims }
         const id_token = await sign(provider.keys[0]!, claims)
-        return json(response, { access_token: 'for the rest', token_type: 'Bearer', id_token })
+        const tokens = { access_token: 'for the rest', token_type: 'Bearer', id_token }
+        return provider.writeTokens ? provider.writeTokens(tokens, response) : json(response, tokens)
       }
       case '/userinfo':
         if (request.headers.authorization !== 'Bearer for the rest') return json(response, {}, 401)
@@ -168,7 +174,8 @@ async function isClient({ client }: Provider, header: string | undefined, body: 
   if (body.get('client_assertion_type') !== 'urn:ietf:params:oauth:client-assertion-type:jwt-bearer') return false
   const expected = { issuer: id, subject: id, audience: authentication.audience, requiredClaims: ['jti', 'exp'] }
   return jwtVerify(body.get('client_assertion') ?? '', createPublicKey(authentication.key.secret), expected).then(
-    () => true,
+    ({ protectedHeader }) =>
+      Object.entries(authentication.header ?? {}).every(([name, value]) => protectedHeader[name] === value),
     () => false,
   )
 }

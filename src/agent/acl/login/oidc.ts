@@ -1,18 +1,22 @@
 /**
  * The OIDC authorization code flow: the provider authenticates the user in a browser and redirects back with a code,
- * which is exchanged here for an ID token. The protocol is implemented by `openid-client`, which is loaded at the first
- * login. Sources: OpenID Connect Core 1.0 section 3.1; Consul's internal/go-sso/oidcauth/oidc.go.
+ * which is exchanged here for an ID token. Of the provider's responses it reads only what a login depends on, since many
+ * providers deviate from the standard in the rest. Sources: OpenID Connect Core 1.0 sections 3.1 and 5.3; RFC 7636;
+ * Consul's internal/go-sso/oidcauth/oidc.go.
  */
-import type { ServerMetadata } from 'openid-client'
+import { createHash } from 'node:crypto'
+import { attempt } from '../../../base/attempt.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import { claimsFrom, type Payload, refused } from '../../../core/login/claims.ts'
+import { claimsFrom, type Payload, refused, registeredOfIdToken } from '../../../core/login/claims.ts'
 import type { TokenConfig } from '../../../core/login/config.ts'
 import { type Identity, identityOfClaims } from '../../../core/login/identity.ts'
-import { type Credentials, clientAuthentication } from './client-auth.ts'
+import type { OutboundRequest } from '../../../host/host.ts'
+import { type Credentials, clientAuthentication, type TokenResponse } from './client-auth.ts'
 import type { SendRequest } from './key-set.ts'
-import { issuerAlias, type Provider, verifyIdToken } from './provider.ts'
+import { type Provider, verifyIdToken } from './provider.ts'
 import { isAllowedRedirect } from './redirects.ts'
+import { jsonOf, readClaims } from './signatures.ts'
 
 /** The state of an authorization request in progress. */
 export interface AuthRequest {
@@ -39,70 +43,82 @@ export function codeFlow(
   config: TokenConfig,
   log: Pick<Log, 'debug' | 'warn'>,
 ): CodeFlow {
-  // The callback reaches this server without the `iss` parameter that some providers add, so do not require it.
-  const metadata: ServerMetadata = { ...provider.metadata, authorization_response_iss_parameter_supported: false }
-  const { code_challenge_methods_supported: challenges = [] } = metadata
-  const usesPkce = config.OIDCClientUsePKCE ?? challenges.includes('S256')
-  const authenticate = clientAuthentication(config, metadata.token_endpoint_auth_methods_supported)
+  const { metadata } = provider
+  const { OIDCClientID: client, OIDCDiscoveryCACert: ca } = config
+  const usesPkce = config.OIDCClientUsePKCE ?? listOf(metadata.code_challenge_methods_supported)?.includes('S256')
+  const authenticate = clientAuthentication(config, {
+    tokenEndpoint: String(metadata.token_endpoint),
+    methods: listOf(metadata.token_endpoint_auth_methods_supported),
+  })
 
-  /** @param send performs the library's HTTP requests */
-  async function open(
-    redirect: string,
-    send = (request: Fetch) => fetchVia(sendRequest, config, request),
-    issuer = metadata.issuer,
-  ) {
-    const oidc = await import('openid-client')
-    // `authenticate` adds the credentials.
-    const client = new oidc.Configuration({ ...metadata, issuer }, config.OIDCClientID, {}, () => {})
-    oidc.allowInsecureRequests(client)
-    client[oidc.customFetch] = (url, { method, headers, body }) => {
-      // The library normalizes the redirect URI, but providers compare it exactly.
-      if (body instanceof URLSearchParams && body.has('redirect_uri')) body.set('redirect_uri', redirect)
-      return send({ url, method, headers, body })
-    }
-    return { oidc, client }
+  /** A browser is sent to one of them, so no other scheme will do. */
+  function endpoint(name: string): URL {
+    const url = attempt(() => new URL(String(metadata[name])))
+    if (url?.protocol === 'https:' || url?.protocol === 'http:') return url
+    throw refused(`the provider's ${name} is not an HTTP URL`)
   }
 
-  async function exchangeCode({ redirect, state, nonce, verifier }: AuthRequest, code: string, now: number) {
-    const callback = new URL(redirect)
-    callback.search = new URLSearchParams({ code, state }).toString()
-    const checks = {
-      expectedState: state,
-      expectedNonce: nonce,
-      idTokenExpected: true,
-      ...(usesPkce && { pkceCodeVerifier: verifier }),
-    }
-    // The library accepts only one issuer name, so the exchange runs once for the issuer and once for its alias, if
-    // any. A code can be redeemed only once, so both runs share one HTTP response.
-    let response: Promise<Response> | undefined
-    const sendOnce = async (request: Fetch) => {
-      const send = (credentials: Credentials) => fetchVia(sendRequest, config, withCredentials(request, credentials))
-      response ??= authenticate(send, state, now)
-      return (await response).clone()
-    }
-    const grant = async (issuer: string) => {
-      const { oidc, client } = await open(redirect, sendOnce, issuer)
-      return oidc.authorizationCodeGrant(client, callback, checks)
-    }
-    const alias = issuerAlias(metadata.issuer)
-    try {
-      return await Promise.any([metadata.issuer, ...(alias === undefined ? [] : [alias])].map(grant))
-    } catch (error) {
-      const [first] = (error as AggregateError).errors
-      throw refused(`Provider login failed: Error exchanging oidc code: ${rootMessage(first)}`)
-    }
+  function send(name: string, { method, headers, body }: Pick<OutboundRequest, 'method' | 'headers' | 'body'>) {
+    const request = { method, url: endpoint(name).href, headers: { accept: 'application/json', ...headers }, body }
+    return sendRequest({ ...request, timeoutMs: TIMEOUT_MS, ...(ca !== '' && { ca }) })
   }
 
-  async function fetchUserInfo(
-    { oidc, client }: Awaited<ReturnType<typeof open>>,
-    token: string,
-    subject: string,
-  ): Promise<Payload> {
-    if (metadata.userinfo_endpoint === undefined) return {}
+  async function exchangeCode({ redirect, state, verifier }: AuthRequest, code: string, now: number) {
+    const grant = { grant_type: 'authorization_code', code, redirect_uri: redirect }
+    async function post({ headers, form }: Credentials): Promise<TokenResponse> {
+      const { status, body } = await send('token_endpoint', {
+        method: 'POST',
+        headers: { 'content-type': 'application/x-www-form-urlencoded', ...headers },
+        body: String(new URLSearchParams({ ...grant, ...(usesPkce && { code_verifier: verifier }), ...form })),
+      })
+      // Some providers respond with a form, and some report an error with the status 200.
+      const fields =
+        attempt(() => jsonOf(body)) ?? Object.fromEntries(new URLSearchParams(Buffer.from(body).toString()))
+      return { isOk: status >= 200 && status <= 299 && !fields.error, status, fields }
+    }
+    const { isOk, status, fields } = await authenticate(post, state, now)
+    const { error, error_description: description, access_token: accessToken, id_token: idToken } = fields
+    if (!isOk && typeof error !== 'string') throw new Error(`unexpected HTTP status ${status}`)
+    if (!isOk) throw new Error(typeof description === 'string' ? `${error}: ${description}` : `${error}`)
+    if (typeof accessToken !== 'string' || accessToken === '') throw new Error('server response missing access_token')
+    return { accessToken, idToken }
+  }
+
+  /** @returns the claims of an ID token that was issued to this client, for this login */
+  async function verify(idToken: unknown, expectedNonce: string, now: number): Promise<Payload> {
+    if (typeof idToken !== 'string') throw new Error('No id_token found in response.')
+    const { nonce, ...claims } = await verifyIdToken(provider, config, idToken, now, client)
+    if (nonce !== expectedNonce) throw new Error('Invalid ID token nonce.')
+    if (typeof claims.sub !== 'string') throw new Error('the ID token has no subject (sub)')
+    if (Array.isArray(claims.aud) && claims.aud.length > 1 && (claims.azp ?? client) !== client) {
+      throw new Error('the ID token was issued to another client (azp)')
+    }
+    return claims
+  }
+
+  async function fetchUserInfo(token: string, subject: unknown): Promise<Payload> {
+    const request = { method: 'GET', headers: { authorization: `Bearer ${token}` }, body: '' } as const
+    const { status, contentType, body } = await send('userinfo_endpoint', request)
+    if (status !== 200) throw new Error(`unexpected HTTP status ${status}`)
+    const info = contentType.startsWith('application/jwt') ? userInfoOfJwt(Buffer.from(body).toString()) : jsonOf(body)
+    if (info.sub !== subject) throw new Error('its subject (sub) is not that of the ID token')
+    return info
+  }
+
+  /** Like JSON, it is trusted because of where it comes from. */
+  function userInfoOfJwt(jwt: string): Payload {
+    const { payload, claims } = readClaims(jwt, (reason) => new Error(reason), registeredOfIdToken)
+    const isForClient = claims.audience.length === 0 || claims.audience.includes(client)
+    if (isForClient && (claims.issuer || metadata.issuer) === metadata.issuer) return payload
+    throw new Error('it names another issuer or audience')
+  }
+
+  /** A login goes on without it. */
+  async function userInfo(token: string, subject: unknown): Promise<Payload> {
     try {
-      return await oidc.fetchUserInfo(client, token, subject)
+      return metadata.userinfo_endpoint ? await fetchUserInfo(token, subject) : {}
     } catch (error) {
-      log.warn('error reading /userinfo endpoint', { error: rootMessage(error) })
+      log.warn('error reading /userinfo endpoint', { error: messageOf(error) })
       return {}
     }
   }
@@ -113,27 +129,30 @@ export function codeFlow(
       if (!isAllowedRedirect(redirect, config.AllowedRedirectURIs)) {
         throw refused(`unauthorized redirect_uri: ${redirect}`)
       }
-      const { oidc, client } = await open(redirect)
       const values = config.OIDCACRValues.join(' ')
-      const challenge = usesPkce ? await oidc.calculatePKCECodeChallenge(verifier) : ''
-      const url = oidc.buildAuthorizationUrl(client, {
+      const challenge = createHash('sha256').update(verifier).digest('base64url')
+      const parameters = {
+        client_id: client,
+        response_type: 'code',
         redirect_uri: redirect,
         scope: ['openid', ...config.OIDCScopes].join(' '),
         state,
         nonce,
         ...(values !== '' && { acr_values: values }),
         ...(usesPkce && { code_challenge: challenge, code_challenge_method: 'S256' }),
-      })
+      }
+      const url = endpoint('authorization_endpoint')
+      for (const [name, value] of Object.entries(parameters)) url.searchParams.append(name, value)
       return url.href
     },
 
     async finish(authRequest, code, now) {
-      const tokens = await exchangeCode(authRequest, code, now)
+      const { accessToken, idToken } = await exchangeCode(authRequest, code, now).catch((error: unknown) => {
+        throw refused(`Provider login failed: Error exchanging oidc code: ${messageOf(error)}`)
+      })
       try {
-        const verified = await verifyIdToken(provider, config, tokens.id_token!, now, config.OIDCClientID)
-        const { nonce: _, ...claims } = verified
-        const info = await fetchUserInfo(await open(authRequest.redirect), tokens.access_token, String(claims.sub))
-        const all = { ...claims, ...info }
+        const claims = await verify(idToken, authRequest.nonce, now)
+        const all = { ...claims, ...(await userInfo(accessToken, claims.sub)) }
         if (config.VerboseOIDCLogging) log.debug('OIDC provider response', { claims: JSON.stringify(all) })
         return identityOfClaims(config, claimsFrom(all, config))
       } catch (error) {
@@ -143,48 +162,6 @@ export function codeFlow(
   }
 }
 
-interface Fetch {
-  url: string
-  method: string
-  headers: Record<string, string>
-  body: unknown
-}
-
-function withCredentials(request: Fetch, { headers, form = {} }: Credentials): Fetch {
-  const body = new URLSearchParams(String(request.body))
-  for (const [name, value] of Object.entries(form)) body.set(name, value)
-  return { ...request, headers: { ...request.headers, ...headers }, body }
-}
-
-/** Sends the library's requests through the agent's own HTTP client. */
-async function fetchVia(
-  sendRequest: SendRequest,
-  config: TokenConfig,
-  { url, method, headers, body }: Fetch,
-): Promise<Response> {
-  const {
-    status,
-    contentType,
-    body: bytes,
-  } = await sendRequest({
-    method: method === 'POST' ? 'POST' : 'GET',
-    url,
-    headers,
-    timeoutMs: TIMEOUT_MS,
-    body: body instanceof URLSearchParams || typeof body === 'string' ? String(body) : '',
-    ...(config.OIDCDiscoveryCACert !== '' && { ca: config.OIDCDiscoveryCACert }),
-  })
-  return new Response(Buffer.from(bytes), { status, headers: { 'content-type': contentType } })
-}
-
-/**
- * The most specific message of a library error: the provider's error description if there is one, or else the root
- * cause.
- */
-function rootMessage(error: unknown): string {
-  const { error: code, error_description: description } = error as { error?: unknown; error_description?: unknown }
-  if (typeof code === 'string') return typeof description === 'string' ? `${code}: ${description}` : code
-  if (!(error instanceof Error)) return messageOf(error)
-  if (error.cause instanceof Response) return `${error.message}: ${error.cause.status}`
-  return error.cause instanceof Error ? rootMessage(error.cause) : error.message
+function listOf(value: unknown): unknown[] | undefined {
+  return Array.isArray(value) ? value : undefined
 }

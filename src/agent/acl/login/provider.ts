@@ -31,7 +31,7 @@ export async function discover(deps: KeySetDeps, url: string, ca: string): Promi
 }
 
 /** Google documents that its ID tokens may name the issuer without a scheme. No other provider gets this exception. */
-export function issuerAlias(issuer: string): string | undefined {
+function issuerAlias(issuer: string): string | undefined {
   return issuer === 'https://accounts.google.com' ? 'accounts.google.com' : undefined
 }
 

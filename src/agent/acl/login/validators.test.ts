@@ -357,8 +357,21 @@ suite('an issuer without a scheme', () => {
   }
 
   test('does not skip the nonce check', async () => {
-    await assert.rejects(logIn('oidc', GOOGLE, { iss: 'accounts.google.com', nonce: 'other' }), /Provider login failed/)
+    await assert.rejects(
+      logIn('oidc', GOOGLE, { iss: 'accounts.google.com', nonce: 'other' }),
+      /Invalid ID token nonce/,
+    )
   })
+})
+
+test('a browser is sent only to an HTTP URL', async () => {
+  const [issuer, redirect] = ['https://sso.example', 'http://localhost/callback']
+  const client = { OIDCClientID: 'consul', OIDCClientSecret: 'secret', AllowedRedirectURIs: [redirect] }
+  const { validator } = setUp('oidc', { OIDCDiscoveryURL: issuer, ...client }, () => ({
+    json: { issuer, authorization_endpoint: 'javascript:void 0' },
+  }))
+  const { flow } = await validator()
+  await assert.rejects(flow!.begin({ redirect, state: 's', nonce: 'n', verifier: 'v' }), /not an HTTP URL/)
 })
 
 test('the check without requests refuses an invalid key or certificate of each kind of method', () => {
