@@ -1,4 +1,4 @@
-/** What `CarryOver.save` returns: each component's state by name, as data that the structured clone algorithm copies. */
+/** What `CarryOver.save` returns: each component's state by name, as plain data, maps, sets, dates and typed arrays. */
 export type CarriedState = Record<string, unknown>
 
 /**

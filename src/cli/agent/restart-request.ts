@@ -1,10 +1,10 @@
 /** Has the installed program check whether it could take over from the running agent (restart-check.ts). */
 import { execFile } from 'node:child_process'
-import { serialize } from 'node:v8'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { systemErrorMessage } from '../../base/errno.ts'
 import { type KeptListener, openListeners } from '../../host/net/kept-sockets.ts'
 import { HANDOVER_FORMAT } from '../../host/process/handover.ts'
+import { encodeHandover } from '../../host/process/handover-encoding.ts'
 import { RESTART_CHECK_MS } from '../../model/cluster/restart.ts'
 
 const REASON_CHARS_MAX = 2_000
@@ -64,6 +64,6 @@ export function requestCheck(
           `${program} is not a version that can take over a running agent: stop the agent and start it instead, as "consul help reference/upgrade-notes going-back-to-040" describes`,
         )
     })
-    child.stdin?.on('error', () => {}).end(serialize(request))
+    child.stdin?.on('error', () => {}).end(encodeHandover(request))
   })
 }

@@ -3,11 +3,11 @@
  * environment, limits and sandbox. That finds an unreadable key or a forbidden system call while Consul still runs.
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { serialize } from 'node:v8'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { attempt } from '../../base/attempt.ts'
 import { ANY_IPV4 } from '../../host/net/wildcard.ts'
 import { HANDOVER_FORMAT } from '../../host/process/handover.ts'
+import { encodeHandover } from '../../host/process/handover-encoding.ts'
 import { RESTART_CHECK_MS } from '../../model/cluster/restart.ts'
 import { CHECK_FLAG } from '../agent/check-flag.ts'
 import { CHECK_PASSED, type CheckRequest } from '../agent/restart-request.ts'
@@ -73,7 +73,7 @@ export async function trialFailure({
   const command = [program, 'agent', CHECK_FLAG, ...launch.args, `-hcl=data_dir = ${JSON.stringify(dataDir)}`]
   const startedAt = Date.now()
   try {
-    writeFileSync(input, serialize(request))
+    writeFileSync(input, encodeHandover(request))
     writeFileSync(output, '')
     // The arguments may contain the gossip key.
     writeFileSync(unitFile, trialUnitText(directives, overrides, command), { mode: 0o600 })

@@ -5,12 +5,13 @@
 import { closeSync, fstatSync, readFileSync, readSync, writeFileSync } from 'node:fs'
 import { constants } from 'node:os'
 import { setImmediate } from 'node:timers/promises'
-import { deserialize, serialize } from 'node:v8'
+import { deserialize } from 'node:v8'
 import { attempt } from '../../base/attempt.ts'
 import type { CarriedState } from '../../base/carry-over.ts'
 import { type KeptSockets, receiveSockets } from '../net/kept-sockets.ts'
 import { LIBC_REQUIREMENT, loadLibc } from '../net/libc.ts'
 import { loadFfi } from './ffi.ts'
+import { encodeHandover } from './handover-encoding.ts'
 import { execWithInheritance, withholdInherited } from './inheritance.ts'
 
 /** A change to `Handover` that an earlier program would misread needs the next number. */
@@ -73,7 +74,7 @@ export function handOver(program: string, args: string[], state: CarriedState, s
   const listed = attempt(() => readFileSync(`/proc/self/task/${process.pid}/children`, 'latin1')) ?? ''
   const children = listed.split(' ').filter(Boolean).map(Number)
   const file = createFile()
-  writeFileSync(file, serialize({ state, sockets, children } satisfies Handover))
+  writeFileSync(file, encodeHandover({ state, sockets, children } satisfies Handover))
   for (const fd of [file, ...descriptorsOf(sockets)]) loadLibc()?.fcntl(fd, F_SETFD, 0)
   execWithInheritance(program, [program, ...args], { ...process.env, PROCONSUL_HANDOVER_FD: String(file) })
 }

@@ -5,6 +5,7 @@
  * It can be paused, suspended or frozen, and lanes of its scheduler can be congested.
  */
 
+import { deserialize } from 'node:v8'
 import dnsPacket, { type DecodedPacket, type Packet } from 'dns-packet'
 import { type Agent, startAgentOn } from '../../../src/agent/agent.ts'
 import { loadConfig } from '../../../src/agent/config/build.ts'
@@ -18,6 +19,7 @@ import { runLifecycle } from '../../../src/cli/agent/lifecycle.ts'
 import type { Signal } from '../../../src/cli/agent-signals.ts'
 import { Clock } from '../../../src/host/clock.ts'
 import type { Address, Host, HttpHandler, HttpResponse, Listener, UdpPort } from '../../../src/host/host.ts'
+import { encodeHandover } from '../../../src/host/process/handover-encoding.ts'
 import { type Lane, type Scheduler, withScheduler } from '../../../src/host/scheduler.ts'
 import { ConsulError } from '../../../src/model/errors.ts'
 import type { Args, CallContext, Method, Reply } from '../../../src/model/rpc.ts'
@@ -150,7 +152,7 @@ export class Machine {
 
   /** Stops the agent, and starts one that gets its state in memory. @param changes to the configuration */
   async handOver(changes: object = {}): Promise<void> {
-    const state = structuredClone(this.#running!.carryOver.save())
+    const state = deserialize(encodeHandover(this.#running!.carryOver.save()))
     await this.stop()
     Object.assign(this.#settings, changes)
     await this.start(new CarryOver(state))

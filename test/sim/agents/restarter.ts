@@ -1,8 +1,10 @@
 /** The process's side of `consul restart`: ports that stay open, and keep their input for the next program. */
+import { deserialize } from 'node:v8'
 import type { Restarter } from '../../../src/agent/operations/restart/restarts.ts'
 import type { CarriedState } from '../../../src/base/carry-over.ts'
 import type { Conn, Host, HttpRequest, HttpResponse, Listener } from '../../../src/host/host.ts'
 import { isBlockingQuery, repeatWithoutWait } from '../../../src/host/http-server/blocking.ts'
+import { encodeHandover } from '../../../src/host/process/handover-encoding.ts'
 import { settledWithin, sleep } from '../../../src/host/sleep.ts'
 
 /** About what a real agent takes to check its configuration, and to start. */
@@ -57,7 +59,7 @@ export class SimRestarter implements Restarter {
   }
 
   commit(state: CarriedState): void {
-    this.#state = structuredClone(state)
+    this.#state = deserialize(encodeHandover(state))
     for (const port of this.#ports.values()) port.pause()
   }
 
