@@ -410,8 +410,8 @@ export interface Host {
    * Resolves a name to all its addresses with the system resolver. If absent, names are passed to `dial` unresolved.
    */
   lookup?(name: string): Promise<string[]>
-  /** Asks the system's DNS servers for the SRV records of a name. */
-  lookupSrv?(name: string): Promise<{ name: string; port: number }[]>
+  /** Asks the system's DNS servers for the SRV records of a name, also in its search domains. */
+  lookupSrv?(name: string, signal: AbortSignal): Promise<{ name: string; port: number }[]>
   /**
    * Sends an HTTP request, honoring the proxy environment variables. Rejects with Go's error message if there is no
    * complete response. If absent, no outbound requests are made.

@@ -67,7 +67,7 @@ export function nodeHost(log: Log, early?: EarlyListeners): Host {
       const [{ lookUp }, { resolveName }] = await Promise.all([loadLookup(), loadResolver()])
       return lookUp(name, resolveName)
     },
-    lookupSrv: (name) => process.getBuiltinModule('node:dns').promises.resolveSrv(name),
+    lookupSrv: async (name, signal) => (await loadResolver()).resolveSrv(name, signal),
     // Loaded lazily: only auth methods and Vault need it.
     fetch: async (request) => (await loadOutboundRequest()).sendRequest(request),
     // Loaded lazily: only the web UI's metrics proxy needs it.

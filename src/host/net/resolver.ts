@@ -128,6 +128,11 @@ export function makeResolver(sources: ResolverSources): (name: string, signal?: 
 /** Loaded lazily, since it brings the DNS codec. */
 const loadDirect = lazyModule(() => import('./direct-lookup.ts'))
 
+/** The system resolver has no call for SRV records, so its settings are read anew and applied here. */
+export async function resolveSrv(name: string, signal: AbortSignal): Promise<{ name: string; port: number }[]> {
+  return (await loadDirect()).lookUpSrv(name, readResolverSettings(), signal)
+}
+
 export const resolveName = makeResolver({
   system: async (name) => (await lookup(name, { all: true, order: 'verbatim' })).map(({ address }) => address),
   direct: async (...args) => (await loadDirect()).lookUpDirectly(...args),

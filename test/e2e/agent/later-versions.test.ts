@@ -1,6 +1,5 @@
 /** Keys, fields, routes and commands of Consul 1.17 to 2.1 on a running agent. */
 import assert from 'node:assert/strict'
-import { getServers, setServers } from 'node:dns/promises'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { connect as dial } from 'node:net'
@@ -8,9 +7,9 @@ import { tmpdir } from 'node:os'
 import { after, before, suite, test } from 'node:test'
 import { discoverSrv } from '../../../src/agent/network/discover/srv.ts'
 import type { Consul } from '../../../src/api/index.ts'
-import { makeLog } from '../../../src/base/logging/log.ts'
 import { connect } from '../../../src/client/index.ts'
-import { nodeHost } from '../../../src/host/node.ts'
+import { lookUpSrv } from '../../../src/host/net/direct-lookup.ts'
+import { parseResolvConf, readResolverSettings } from '../../../src/host/net/resolver-files.ts'
 import type { Agent } from '../../../src/index.ts'
 import { startTestAgent } from '../../support/checked-agent.ts'
 import { runCommand } from '../../support/process.ts'
@@ -94,20 +93,15 @@ suite('an agent with the keys of later versions', { timeout: 60_000 }, () => {
     ])
   })
 
-  test('provider=srv returns the targets of SRV records', async (context) => {
-    const servers = getServers()
-    context.after(() => setServers(servers))
-    setServers([`${agent.dns!.host}:${agent.dns!.port}`])
+  test('provider=srv returns the targets of SRV records, also in a search domain', async ({ signal }) => {
     await put('/v1/catalog/register', { Node: 's', Address: '127.0.0.4', Service: { Service: 'serf', Port: 8301 } })
-    const host = nodeHost(
-      makeLog(
-        'test',
-        () => {},
-        () => 'error',
-      ),
-    )
-    const found = await discoverSrv({ service: 'serf', domain: 'service.consul' }, { host } as never)
-    assert.deepEqual(found, ['s.node.dc1.consul:8301'])
+    const settings = { ...readResolverSettings(), ...parseResolvConf('search none.consul consul', 'vm', {}) }
+    const host = { lookupSrv: (name: string) => lookUpSrv(name, settings, signal, [agent.dns!]) }
+    const discover = (service: string, domain: string) => discoverSrv({ service, domain }, { host } as never)
+    for (const domain of ['service.consul', 'service.consul.', 'service']) {
+      assert.deepEqual(await discover('serf', domain), ['s.node.dc1.consul:8301'])
+    }
+    await assert.rejects(discover('none', 'service.consul'), /lookup _none._tcp.service.consul: no such host/)
   })
 
   test('a service without a name is refused as such', async () => {
