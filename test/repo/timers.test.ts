@@ -9,8 +9,9 @@ const CONSTANT = /^([A-Z][A-Z_]*|[\d_]+)$/
 
 const ALLOWED = {
   'base/time/timers.ts': 'the replacement',
+  'host/http-client/exchange.ts': 'a fixed list of delays',
   'host/http-server/connections.ts': 'sweeps at least once per SWEEP_INTERVAL_MS',
-  'host/otlp-transport.ts': 'at most half of EXPORT_TIMEOUT_MS',
+  'host/otlp-transport.ts': 'at most RETRY_DELAY_MS',
   'host/process/platform/files.ts': 'a fixed list of delays',
   'host/process/platform/process-tree.ts': 'at most POLL_INTERVAL_MS',
   'host/process/watchdog.ts': 'SILENCE_MS_MAX, or no timer at all',

@@ -11,14 +11,17 @@ import { messageOf } from '../../base/message-of.ts'
 import { INTERVAL_MS, type Registry } from '../../base/metrics/metrics.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { withoutUrlSecrets } from '../../base/text/url-secrets.ts'
+import { setTimeout } from '../../base/time/timers.ts'
 import { otlpTransport } from '../../host/otlp-transport.ts'
 import { dependencyOf } from '../../host/process/libraries.ts'
 import { otlpPoints } from './otlp-points.ts'
 
-/** Timeout of an export including retries, which bounds how long shutdown waits for an unreachable collector. */
-const EXPORT_TIMEOUT_MS = 2_000
+/** How long the last export may delay the agent's exit, whatever the timeout of an export is. */
+const SHUTDOWN_MS: Millis = 2_000
 /** A failure that lasts is logged again after this time. */
 const LOG_INTERVAL_MS: Millis = 300_000
+const FAILED = 'failed to export metrics to the OpenTelemetry collector'
+const OBJECTED = 'the OpenTelemetry collector rejected some metrics, or warned about them'
 const EXPORTER = '@opentelemetry/exporter-metrics-otlp-http'
 
 export interface OtlpOptions {
@@ -46,7 +49,8 @@ export async function sendOtlp(options: OtlpOptions): Promise<() => void> {
     throw new Error(`proconsul.otlp_endpoint needs OpenTelemetry's library: npm install ${packages}`, { cause: error })
   })
   const preferences = new OTLPMetricExporter()
-  const exporter = makeExporter(options, preferences)
+  const stopping = new AbortController()
+  const exporter = makeExporter(options, preferences, stopping.signal)
   const resource = resourceOf(options)
   const points = otlpPoints({ sdk, registry, temporalityOf: (type) => preferences.selectAggregationTemporality(type) })
   const collect = async () => ({
@@ -57,14 +61,22 @@ export async function sendOtlp(options: OtlpOptions): Promise<() => void> {
     exporter,
     metricProducers: [{ collect }],
     exportIntervalMillis: intervalMs,
-    exportTimeoutMillis: Math.min(intervalMs, EXPORT_TIMEOUT_MS),
+    exportTimeoutMillis: intervalMs,
   })
   const provider = new sdk.MeterProvider({ readers: [reader], resource })
-  return () => void provider.shutdown().catch(ignoreError('the exporter logs a failed export'))
+  return () => {
+    const timer = setTimeout(() => stopping.abort(new Error('the agent has stopped')), SHUTDOWN_MS)
+    timer.unref()
+    provider.shutdown().catch(ignoreError('the exporter logs a failed export'))
+  }
 }
 
 /** @param preferences the SDK's exporter, which only reads the preferred temporality from the environment */
-function makeExporter({ endpoint, log }: OtlpOptions, preferences: Required<PushMetricExporter>): PushMetricExporter {
+function makeExporter(
+  { endpoint, log }: OtlpOptions,
+  preferences: Required<PushMetricExporter>,
+  signal: AbortSignal,
+): PushMetricExporter {
   const { ExportResultCode, parseKeyPairsIntoRecord } = dependencyOf(
     EXPORTER,
     '@opentelemetry/core',
@@ -75,24 +87,29 @@ function makeExporter({ endpoint, log }: OtlpOptions, preferences: Required<Push
   const url = metricsUrl(endpoint)
   const post = otlpTransport({
     url,
-    timeoutMs: EXPORT_TIMEOUT_MS,
+    signal,
     env: process.env,
     parseHeaders: parseKeyPairsIntoRecord,
   })
   const fields = { endpoint: withoutUrlSecrets(url) }
-  let loggedAt: number | undefined
+  /** By warning. */
+  const loggedAt = new Map<string, number>()
   let latest: Promise<unknown> = Promise.resolve()
+
+  function warn(message: string, details: Record<string, string | number>): void {
+    if (performance.now() < (loggedAt.get(message) ?? Number.NEGATIVE_INFINITY) + LOG_INTERVAL_MS) return
+    loggedAt.set(message, performance.now())
+    log.warn(message, { ...fields, ...details })
+  }
 
   async function exportOnce(metrics: ResourceMetrics): Promise<boolean> {
     try {
-      await post(JsonMetricsSerializer.serializeRequest(metrics))
-      if (loggedAt !== undefined) log.info('exporting metrics to the OpenTelemetry collector again', fields)
-      loggedAt = undefined
+      const partial = await post(JsonMetricsSerializer.serializeRequest(metrics))
+      if (loggedAt.delete(FAILED)) log.info('exporting metrics to the OpenTelemetry collector again', fields)
+      if (partial !== undefined) warn(OBJECTED, { rejected_points: partial.rejectedPoints, reason: partial.message })
       return true
     } catch (error) {
-      if (loggedAt !== undefined && performance.now() < loggedAt + LOG_INTERVAL_MS) return false
-      loggedAt = performance.now()
-      log.warn('failed to export metrics to the OpenTelemetry collector', { ...fields, error: messageOf(error) })
+      warn(FAILED, { error: messageOf(error) })
       return false
     }
   }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { mkdtempSync, rmSync } from 'node:fs'
-import { createServer as createHttp } from 'node:http'
+import { createServer as createHttp, type RequestListener } from 'node:http'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -17,6 +17,7 @@ import { drain } from '../../base/slices.ts'
 import type { Host } from '../../host/host.ts'
 import { AF_UNIX, loadLibc, SOCK_DGRAM, unixAddress } from '../../host/net/unix-datagram.ts'
 import { nodeHost } from '../../host/node.ts'
+import { otlpTransport } from '../../host/otlp-transport.ts'
 import type { TelemetryConfig } from '../config/blocks/telemetry.ts'
 import { CERTIFICATE_TELEMETRY } from './expiry.testing.ts'
 import { metricsUrl, sendOtlp } from './otlp.ts'
@@ -354,6 +355,70 @@ test('OTLP follows its variables, and logs a lasting failure once, and its end',
   })
   await new Promise<void>((done) => (recovered = done))
   assert.deepEqual([logged, requests[0]], [['401 Unauthorized: who?', 'info'], 'Büro resourceMetrics'])
+})
+
+/** Exports every 20 ms. @returns the fields of the first warning, and all that follow */
+async function otlpWarnings(t: TestContext, serve: RequestListener) {
+  const collector = createHttp(serve)
+  await new Promise<void>((done) => collector.listen(0, '127.0.0.1', done))
+  const endpoint = `127.0.0.1:${(collector.address() as { port: number }).port}`
+  const registry = new Registry({ prefix: 'consul', host: '', allow: [], block: [], allowByDefault: true }, 0)
+  registry.gauge('raft.last_index', () => 7)
+  const warnings: Record<string, unknown>[] = []
+  const first = Promise.withResolvers<void>()
+  const warn = (_: string, fields = {}) => first.resolve(void warnings.push(fields))
+  const stop = await sendOtlp({
+    endpoint,
+    registry,
+    log: { ...silentLog, warn },
+    intervalMs: 20,
+    nodeId: '',
+    hostname: '',
+  })
+  t.after(() => {
+    stop()
+    collector.close().closeAllConnections()
+  })
+  await first.promise
+  return warnings
+}
+
+test("OTLP logs the collector's rejection of some points, once", async (t) => {
+  const partialSuccess = { rejectedDataPoints: '3', errorMessage: 'too old' }
+  const replies = [{}, { partialSuccess: {} }, null, { partialSuccess }, {}, { partialSuccess }, {}]
+  const drained = Promise.withResolvers<void>()
+  const warnings = await otlpWarnings(t, (request, response) => {
+    request.resume().on('end', () => response.end(JSON.stringify(replies.shift())))
+    if (replies.length === 0) drained.resolve()
+  })
+  await drained.promise
+  assert.deepEqual(
+    warnings.map(({ rejected_points, reason }) => [rejected_points, reason]),
+    [[3, 'too old']],
+  )
+})
+
+test('OTLP waits as long as its variables say, within a bound', async (t) => {
+  const silent = createHttp()
+  await new Promise<void>((done) => silent.listen(0, '127.0.0.1', done))
+  t.after(() => silent.close().closeAllConnections())
+  const url = `http://127.0.0.1:${(silent.address() as { port: number }).port}`
+  const timers = t.mock.method(globalThis, 'setTimeout')
+  for (const [env, expectedMs] of [
+    [{}, 2_000],
+    [{ OTEL_EXPORTER_OTLP_TIMEOUT: '15000' }, 15_000],
+    [{ OTEL_EXPORTER_OTLP_TIMEOUT: '15000', OTEL_EXPORTER_OTLP_METRICS_TIMEOUT: '9000' }, 9_000],
+    [{ OTEL_EXPORTER_OTLP_TIMEOUT: '0' }, 60_000],
+    [{ OTEL_EXPORTER_OTLP_TIMEOUT: '99999999999' }, 60_000],
+    [{ OTEL_EXPORTER_OTLP_TIMEOUT: '5s' }, 2_000],
+  ] as const) {
+    const stopping = new AbortController()
+    timers.mock.resetCalls()
+    const posted = otlpTransport({ url, env, signal: stopping.signal, parseHeaders: () => ({}) })(Buffer.from('{}'))
+    assert.equal(timers.mock.calls[0]?.arguments[1], expectedMs)
+    stopping.abort(new Error('stopped'))
+    await assert.rejects(posted, /stopped/)
+  }
 })
 
 test('the OTLP endpoint may be a base address or a full metrics URL', () => {
