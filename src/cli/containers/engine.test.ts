@@ -77,6 +77,7 @@ async function serve(t: TestContext, { headers, eventsType, selects, events }: P
     if (/^\/v\d/.test(pathname)) return send(400, { message: 'client version is too old' })
     if (pathname === '/info') return send(200, { Name: 'box' })
     if (pathname === '/containers/json') return send(200, [{ Id: ID }])
+    if (pathname.startsWith('/images/')) return send(500, { message: 'invalid reference format' })
     if (pathname !== '/events') return send(404, { message: 'No such container' })
     const wanted: string[] = JSON.parse(searchParams.get('filters')!).event
     const selected = events.filter(({ Action }) => wanted.some((value) => selects(value, Action)))
@@ -92,6 +93,12 @@ async function serve(t: TestContext, { headers, eventsType, selects, events }: P
 }
 
 const hasIpv6 = Object.values(networkInterfaces()).some((all) => all?.some(({ address }) => address === '::1'))
+
+test('a member of a pod that has no image exposes no ports through it', async (t) => {
+  const engine = await serve(t, PRODUCTS.podman, '127.0.0.1')
+  assert.deepEqual(await engine.imagePorts('sha256:'), [])
+  await assert.rejects(engine.imagePorts('sha256:1'), /status 500/)
+})
 
 for (const [name, product] of Object.entries(PRODUCTS)) {
   for (const host of ['127.0.0.1', '::1']) {

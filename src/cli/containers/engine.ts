@@ -59,6 +59,9 @@ export interface Engine {
   events(): Promise<AsyncIterable<EngineEvent>>
 }
 
+/** The image of Podman's containers with `--rootfs`. It fails a request for that one with the status 500. */
+const NO_IMAGE = 'sha256:'
+
 export class EngineError extends Error {
   /** Absent unless the connection has failed. */
   readonly problem: SocketProblem | undefined
@@ -120,7 +123,7 @@ export function openEngine(address: string, signal: AbortSignal): Engine {
       }),
     imagePorts: (id) =>
       request(`/images/${encodeURIComponent(id)}/json`, async (response) => {
-        const isRefused = response.statusCode! >= 400 && response.statusCode! < 500
+        const isRefused = id === NO_IMAGE || (response.statusCode! >= 400 && response.statusCode! < 500)
         if (isRefused) response.resume()
         const image = isRefused ? undefined : await jsonOf<Pick<Inspection, 'Config'>>(response)
         return Object.keys(image?.Config?.ExposedPorts ?? {})
