@@ -45,7 +45,7 @@ const RSA_BITS_MIN = 2048
  */
 export function clientAuthentication(
   config: TokenConfig,
-  { tokenEndpoint, methods }: { tokenEndpoint: string; methods: readonly unknown[] | undefined },
+  { tokenEndpoint, methods }: { tokenEndpoint: string; methods?: readonly unknown[] | undefined },
 ): Authenticate {
   const { assertion } = config
   return inTurn(assertion === undefined ? bySecret(config, methods) : byAssertion(config, assertion, tokenEndpoint))

@@ -6,7 +6,7 @@ import { type JsonObject, newKey, type Provider, startProvider } from '../../../
 import { silentLog } from '../../../base/logging/log.ts'
 import { nodeHost } from '../../../host/node.ts'
 import { makeCertificate, newSerial } from '../../../host/x509/certificate.ts'
-import { makeValidators } from './validators.ts'
+import { checkCredentials, makeValidators } from './validators.ts'
 
 const redirect = 'http://127.0.0.1:8550/oidc/callback'
 const validators = makeValidators(nodeHost(silentLog), silentLog)
@@ -114,6 +114,8 @@ test("an assertion has the thumbprints of the key's certificate, as Entra ID dem
   provider.client.authentication = { key, audience: `${provider.url}/token`, header }
   const withKey = (more: JsonObject) => methodWith({ OIDCClientAssertion: { PrivateKey: { ...PrivateKey, ...more } } })
   await logIn(withKey({ PemCert: own }))
+  checkCredentials(withKey({ PemCert: own }))
+  assert.throws(() => checkCredentials(withKey({ PemCert: other })), /must contain the certificate/)
   await logIn(withKey({ PemKey: `${other}\n${own}\n${PrivateKey.PemKey}` }))
   await assert.rejects(logIn(withKey({})), /invalid_client/)
   assert.match(String(await validators.check(withKey({ PemCert: other }))), /must contain the certificate of 'PemKey'/)

@@ -165,7 +165,7 @@ export function checkCredentials(method: AclAuthMethod): void {
   else if (config.OIDCDiscoveryURL !== '') checkCaCert('OIDCDiscoveryCACert', config.OIDCDiscoveryCACert)
   else if (config.JWKSURL !== '') checkCaCert('JWKSCACert', config.JWKSCACert)
   else drain(readKeys(config.JWTValidationPubKeys))
-  if (config.type === 'oidc') clientAuthentication(config, undefined)
+  if (config.type === 'oidc') clientAuthentication(config, { tokenEndpoint: '' })
 }
 
 /** @returns the configuration without white space in its JWT @throws Error */
