@@ -31,7 +31,8 @@ const CHECK_SETTINGS: Descriptions = {
   GRPCUseTLS: 'The gRPC check uses TLS.',
   H2PING: 'HTTP/2 check: the `host:port` that must respond to a ping.',
   H2PingUseTLS: 'The HTTP/2 check uses TLS; `true` by default.',
-  TLSServerName: "Name that the target's certificate must have; its host by default.",
+  TLSServerName:
+    "Name that the target's certificate must have; its host by default. A gRPC check sends it as `:authority`.",
   TLSSkipVerify: "Does not verify the target's certificate.",
   Args: `${PROGRAM} The agent must enable script checks.`,
   ScriptArgs: PROGRAM,

@@ -9,7 +9,7 @@ import { GzipBody } from './gzip-body.ts'
 import { negotiate, selectedProtocol } from './negotiate.ts'
 import { type OpenOptions, openConnection } from './open.ts'
 import { type HttpRequest, prepareRequest, requestBytes, validateHeaders } from './request.ts'
-import { BodyError, UnprocessedError } from './request-error.ts'
+import { BodyError, Http1RequiredError, UnprocessedError } from './request-error.ts'
 import { type ResponseHead, type ResponseLimits, ResponseReader } from './response-reader.ts'
 import { type Received, roundTrip } from './round-trip.ts'
 import { asciiHost, type HttpUrl } from './url.ts'
@@ -28,7 +28,7 @@ export interface ExchangeOptions extends Omit<OpenOptions, 'protocol'> {
   allowPartialBody?: boolean
   /** Does not ask for a compressed response. */
   disableCompression?: boolean
-  /** Lets the server choose between HTTP/2 and HTTP/1.1, as Go's client does. By default, HTTP/1.1 is preferred. */
+  /** Lets the server choose between HTTP/2 and HTTP/1.1, as Go's client does. By default, HTTP/1.1 goes first. */
   offersHttp2?: boolean
   /** Replaces `openConnection`. */
   connect?: ((url: HttpUrl, options: OpenOptions) => Promise<Connection>) | undefined
@@ -47,6 +47,9 @@ export async function exchange(request: HttpRequest, options: ExchangeOptions): 
     try {
       return await attempt(request, options)
     } catch (error) {
+      if (error instanceof Http1RequiredError && options.offersHttp2) {
+        return exchange(request, { ...options, offersHttp2: false })
+      }
       if (!(error instanceof UnprocessedError)) throw error
       // The refusal says more than the timeout.
       await delay(delayMs, undefined, { signal }).catch(() => Promise.reject(error))

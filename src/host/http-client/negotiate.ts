@@ -1,5 +1,5 @@
 /**
- * Chooses the HTTP version of a new connection. Most servers support both and prefer HTTP/2, which costs far more for a
+ * Chooses the HTTP version of a new connection. Most servers support both and prefer HTTP/2, which gains nothing for a
  * single request. So HTTP/2 is offered only to a server that has not accepted HTTP/1.1.
  */
 import type { Duplex } from 'node:stream'

@@ -21,6 +21,11 @@ export class UnprocessedError extends Error {
   override name = 'UnprocessedError'
 }
 
+/** A server has chosen HTTP/2 in the handshake, but does not speak it, or not for this request. */
+export class Http1RequiredError extends Error {
+  override name = 'Http1RequiredError'
+}
+
 export function describeRequestError(url: HttpUrl, error: unknown): string {
   if (error instanceof BodyError) return describeRequestError(url, error.cause)
   if (error instanceof ProxyError) return `proxyconnect tcp: ${describeRequestError(url, error.cause)}`

@@ -4,22 +4,23 @@ import { STATUS_CODES } from 'node:http'
 import type { Duplex, Readable } from 'node:stream'
 import { quoteGo } from '../../base/go/quote.ts'
 import { type ClientEvent, ClientSession } from '../../wire/http2/client-session.ts'
-import { ERROR, errorName } from '../../wire/http2/errors.ts'
+import { ConnectionError, ERROR, errorName } from '../../wire/http2/errors.ts'
 import { converse } from '../http2/converse.ts'
 import type { HttpRequest, PreparedRequest } from './request.ts'
-import { UnprocessedError } from './request-error.ts'
+import { Http1RequiredError, UnprocessedError } from './request-error.ts'
 import { CutOffError, type ResponseHead } from './response-reader.ts'
 import type { Received, RoundTripOptions } from './round-trip.ts'
 import { requestTarget } from './url.ts'
 
 /** Connection-specific headers, which HTTP/2 forbids. */
 const HTTP1_ONLY_HEADERS = /^(?:connection|keep-alive|proxy-connection|upgrade)$/i
+const HTTP1_CODES = new Set<number>([ERROR.http1Required, ERROR.inadequateSecurity])
 const INTERIM_RESPONSES_MAX = 5
 
 /**
  * The HTTP/2 counterpart of `roundTrip`.
  * @param onChunk receives each body chunk, with the response head
- * @throws also UnprocessedError
+ * @throws also UnprocessedError and Http1RequiredError
  */
 export async function roundTripHttp2(
   socket: Duplex,
@@ -76,8 +77,11 @@ export async function roundTripHttp2(
     })
   } catch (error) {
     const cause = error instanceof CutOffError ? cutOffError(session) : error
-    if (response === undefined) throw cause
-    return { response, bodyError: cause }
+    if (response !== undefined) return { response, bodyError: cause }
+    const code = session.goaway?.code
+    if (code !== undefined && HTTP1_CODES.has(code)) throw new Http1RequiredError(cutOffError(session).message)
+    if (session.isReady || !(error instanceof ConnectionError)) throw cause
+    throw new Http1RequiredError(`http2: ${error.message}`)
   }
 }
 
@@ -91,6 +95,7 @@ function fieldsOf({ method, url }: HttpRequest, { host, fields }: PreparedReques
 /** Some servers say PROTOCOL_ERROR where they mean REFUSED_STREAM, so Go's client takes the two alike. */
 function resetError(code: number): Error {
   const message = `stream error: stream ID 1; ${errorName(code)}; received from peer`
+  if (HTTP1_CODES.has(code)) return new Http1RequiredError(message)
   return code === ERROR.refusedStream || code === ERROR.protocol ? new UnprocessedError(message) : new Error(message)
 }
 

@@ -38,8 +38,8 @@ export async function probeHttp(
     signal,
     redirects: probe.redirects ? policy : undefined,
     allowPartialBody: true,
-    // A service may accept HTTP/1.1 in the handshake, and yet serve the check only over HTTP/2.
-    offersHttp2: true,
+    // A service may accept HTTP/1.1 in the handshake, and yet serve the check only over HTTP/2, which has no upgrades.
+    offersHttp2: !Object.keys(probe.headers).some((name) => name.toLowerCase() === 'upgrade'),
     selectProxy: proxy.selectProxy,
     onBody: (chunk) => output.add(chunk),
     ...(restriction && restricted(restriction)),

@@ -3,17 +3,19 @@
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer as createHttp, type Server } from 'node:http'
 import { createServer as createHttp2, type Http2Server, type ServerHttp2Stream } from 'node:http2'
 import { type AddressInfo, createServer as createTcp, type Socket, type Server as TcpServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { createServer as createTls } from 'node:tls'
 import { gzipSync } from 'node:zlib'
 import { IMITATED_MAC } from '../../../test/support/system-features.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
-import { frame, settings } from '../../wire/http2/client.testing.ts'
+import { frame, rstStream, settings, uint32 } from '../../wire/http2/client.testing.ts'
+import { ERROR } from '../../wire/http2/errors.ts'
 import { FRAME } from '../../wire/http2/frames.ts'
 import { runProbe } from './probes.ts'
 
@@ -292,7 +294,6 @@ suite('scripts', () => {
 function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0)
-    const { readFileSync } = process.getBuiltinModule('node:fs')
     return process.platform !== 'linux' || !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'))
   } catch {
     return false
@@ -452,6 +453,31 @@ suite('HTTP/2', () => {
     }
     assert.match((await grpc({ target: 'unix:none' })).output, /dial unix none: connect: no such file or directory/)
     assert.match((await grpc({ target: 'unix:' })).output, /dial unix.*missing address/)
+  })
+
+  test('an HTTPS check falls back to HTTP/1.1 if the server cannot serve it over HTTP/2', async (t) => {
+    const pem = readFileSync(new URL('../testdata/tls/good.pem', import.meta.url))
+    const page = 'HTTP/1.1 200 OK\r\n\r\n'
+    let overHttp2: string | Buffer = ''
+    const secure = createTls({ key: pem, cert: pem, ALPNProtocols: ['h2', 'http/1.1'] }, (socket) => {
+      socket.on('error', () => {}).once('data', () => socket.end(socket.alpnProtocol === 'h2' ? overHttp2 : page))
+    })
+    const url = `https://${await listening(secure)}`
+    t.after(() => secure.close())
+    const check = (headers = {}) => {
+      const request = { url, method: 'GET', headers, body: '', redirects: true, outputMax: 9 }
+      return run({ kind: 'http', ...request, tls: { ...TLS, skipVerify: true }, timeout: LONG_TIMEOUT_MS })
+    }
+    const goaway = frame(FRAME.goaway, 0, 0, Buffer.concat([uint32(0), uint32(ERROR.inadequateSecurity)]))
+    for (overHttp2 of [
+      page,
+      ...[goaway, rstStream(1, ERROR.http1Required)].map((each) => Buffer.concat([settings(), each])),
+    ]) {
+      assert.equal((await check()).status, 'passing')
+    }
+    overHttp2 = Buffer.concat([settings(), rstStream(1, ERROR.internal)])
+    assert.equal((await check()).status, 'critical')
+    assert.equal((await check({ Upgrade: ['websocket'] })).status, 'passing')
   })
 
   test('H2PING passes only for an HTTP/2 server', async () => {

@@ -11,6 +11,8 @@ export const ERROR = {
   cancel: 8,
   compression: 9,
   enhanceYourCalm: 11,
+  inadequateSecurity: 12,
+  http1Required: 13,
 } as const
 
 export type ErrorCode = (typeof ERROR)[keyof typeof ERROR]
