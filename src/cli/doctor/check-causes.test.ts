@@ -42,7 +42,7 @@ test('a proxy that refuses a plain request is named', async () => {
   const { output, cause, remedy } = await run(http('http://shop.example:403/'))
   assert.equal(output, `HTTP GET http://shop.example:403/: 403 Forbidden (via proxy ${at}) Output: by the proxy`)
   assert.equal(cause, `the check's request is refused with HTTP 403 on its way through the proxy ${at}`)
-  assert.match(remedy!, /no_proxy/)
+  assert.match(remedy!, /NO_PROXY/)
   for (const status of [401, 407, 502, 503]) {
     assert.match((await run(http(`http://shop.example:${status}/`))).cause!, RegExp(`HTTP ${status} .* proxy ${at}`))
   }

@@ -3,7 +3,7 @@ import { SERF_HEALTH } from '../../model/catalog/health.ts'
 
 const USE_ADDRESS = "Use an IP address, or a name that resolves on the agent's machine."
 const BYPASS_PROXY =
-  "Add the check's host to no_proxy in the agent's environment, and stop and start the agent. Or let the proxy pass the check."
+  "Add the check's host to NO_PROXY in the agent's environment, and stop and start the agent. Or let the proxy pass the check."
 
 /**
  * By a check's output: the cause with `%` for each of the match's groups, and the remedy. The output itself is not printed, since

@@ -7,7 +7,6 @@ import { Resolver } from 'node:dns/promises'
 import { isIP } from 'node:net'
 import { attempt } from '../../base/attempt.ts'
 import { formatIp } from '../../base/net/ip.ts'
-import type { Resource } from '../../core/dns/message.ts'
 import { decodeHeader, decodeMessage, encodeMessage } from '../../wire/dns/dns.ts'
 import type { Address } from '../host.ts'
 import { exchangeMessage } from './exchange.ts'
@@ -17,6 +16,7 @@ const TYPES = { A: 1, AAAA: 28, SRV: 33 }
 const FLAG = { authoritative: 0x400, truncated: 0x200, recursionDesired: 0x100, recursionAvailable: 0x80 }
 const RCODE = { success: 0, serverFailure: 2, nameError: 3, mask: 0xf }
 
+type Resource = ReturnType<typeof decodeMessage>['answers'][number]
 type RecordType = keyof typeof TYPES
 
 /** No records means that the name has none. Of the failures, only a SERVFAIL lets the search go on. */

@@ -21,7 +21,7 @@ import { hasCertificate } from './certificates.ts'
 import { clientAuthentication } from './client-auth.ts'
 import { type KeySet, remoteKeySet, type SendRequest } from './key-set.ts'
 import { hostError, serviceAccount } from './kubernetes.ts'
-import { type CodeFlow, codeFlow } from './oidc.ts'
+import type { CodeFlow } from './oidc.ts'
 import { discover, type Provider, verifyIdToken } from './provider.ts'
 import {
   isSignedBy,
@@ -90,8 +90,9 @@ export function makeValidators(host: Pick<Host, 'fetch' | 'date' | 'now' | 'wake
     return { identify: async (bearer) => identityOfAccount(await serviceAccount(deps, api, withoutWhitespace(bearer))) }
   }
 
-  function providerValidator(config: TokenConfig, provider: Provider): Validator {
+  async function providerValidator(config: TokenConfig, provider: Provider): Promise<Validator> {
     if (config.type === 'oidc') {
+      const { codeFlow } = await import('./oidc.ts')
       const flow = codeFlow(send, provider, config, log)
       return { identify: () => Promise.reject(refused('ClaimsFromJWT is incompatible with type "oidc"')), flow }
     }
