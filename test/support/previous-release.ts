@@ -1,6 +1,6 @@
 /** The previous release of Proconsul, unpacked from this repository's history. */
 import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdirSync, symlinkSync } from 'node:fs'
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './process.ts'
 
@@ -31,6 +31,10 @@ export function unpackPreviousRelease(folder: string, release = PREVIOUS_RELEASE
 /** Also bundles it, so that it starts as quickly as an installed one. @returns the path of its `consul` command */
 export function buildPreviousRelease(folder: string): string {
   const command = unpack(folder, PREVIOUS_RELEASE, ['.'])
+  // Only its OIDC logins load this library, which this checkout lacks. The bundler must find something.
+  const absent = join(folder, 'src/node_modules/openid-client')
+  mkdirSync(absent, { recursive: true })
+  writeFileSync(join(absent, 'index.js'), "throw new Error('this build has no OIDC logins')")
   execFileSync(process.execPath, ['scripts/prepare.ts'], { cwd: folder })
   return command
 }
