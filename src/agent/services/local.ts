@@ -23,7 +23,7 @@ import { ConsulError, kindOf } from '../../model/errors.ts'
 import type { FeatureUse } from '../../model/features.ts'
 import type { Self } from '../../serve/backend.ts'
 import type { AgentTokens } from '../acl/tokens.ts'
-import { idCollisions } from '../config/definitions/collisions.ts'
+import { KnownCollisions } from '../config/definitions/collisions.ts'
 import type { ReloadableConfig } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { localDefinitions } from './definitions.ts'
@@ -119,8 +119,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   disposables.defer(() => driver.stop())
   const drains = await followDrains(deps, core)
   const withDefaults = defaultsFetcher(deps, core, central)
-
-  let knownCollisions = idCollisions(config.services)
+  const collisions = new KnownCollisions(config.services)
 
   async function load(newConfig: ReloadableConfig, others = core.services().map(({ service }) => service)) {
     const definitions = localDefinitions(newConfig, others)
@@ -181,10 +180,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     async reload(fresh) {
       try {
         checkNewPorts(core, features, fresh)
-        const collisions = idCollisions(fresh.services)
-        for (const [id, message] of collisions) if (!knownCollisions.has(id)) throw new Error(message)
-        await load(fresh)
-        knownCollisions = collisions
+        await collisions.refusingNew(fresh.services, () => load(fresh))
       } catch (error) {
         const what = kindOf(error) === 'invalid-check' ? 'checks' : 'services'
         throw new ConsulError('refused', `Failed reloading ${what}: ${messageOf(error)}`)

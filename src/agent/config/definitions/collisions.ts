@@ -5,11 +5,13 @@
 import { quoteGo } from '../../../base/go/quote.ts'
 import type { NodeService } from '../../../model/catalog/service.ts'
 
+type Definitions = readonly { service: NodeService }[]
+
 const endpointOf = ({ Service, Address, Port, SocketPath }: NodeService) =>
   `${Service} at ${SocketPath || `${Address}:${Port}`}`
 
 /** @returns a message for each such ID */
-export function idCollisions(definitions: readonly { service: NodeService }[]): Map<string, string> {
+export function idCollisions(definitions: Definitions): Map<string, string> {
   const endpoints = new Map<string, string>()
   const collisions = new Map<string, string>()
   for (const { service } of definitions) {
@@ -23,4 +25,21 @@ export function idCollisions(definitions: readonly { service: NodeService }[]): 
     endpoints.set(id, endpoint)
   }
   return collisions
+}
+
+/** Those of the configuration that is in effect. */
+export class KnownCollisions {
+  #known: Map<string, string>
+
+  constructor(definitions: Definitions) {
+    this.#known = idCollisions(definitions)
+  }
+
+  /** @throws instead of loading, if the definitions have a new one */
+  async refusingNew(definitions: Definitions, load: () => Promise<void>): Promise<void> {
+    const collisions = idCollisions(definitions)
+    for (const [id, message] of collisions) if (!this.#known.has(id)) throw new Error(message)
+    await load()
+    this.#known = collisions
+  }
 }
