@@ -190,6 +190,11 @@ export interface AgentMetrics {
 
 export type ProfileKind = 'profile' | 'heap' | 'allocs' | 'goroutine' | 'trace' | 'block' | 'mutex' | 'threadcreate'
 
+interface OwnNodeOptions extends RequestOptions {
+  /** Another agent, as behind a load balancer, refuses the request. Consul's agents ignore it. */
+  ifNode?: string
+}
+
 /**
  * The token names since Consul 1.4.3; agents still accept the older ones. `agent_master` is the pre-1.11 name of
  * `agent_recovery`.
@@ -250,7 +255,7 @@ export interface Agent {
   /** The conditional tags of the local services. A Proconsul extension. */
   conditionalTags(options?: RequestOptions): Promise<ConditionalTagState[]>
   registerService(service: ServiceDefinition, options?: RequestOptions): Promise<void>
-  deregisterService(id: string, options?: RequestOptions): Promise<void>
+  deregisterService(id: string, options?: OwnNodeOptions): Promise<void>
   registerCheck(check: CheckDefinition & { ServiceID?: string }, options?: RequestOptions): Promise<void>
   deregisterCheck(id: string, options?: RequestOptions): Promise<void>
   /** Sets the status of a TTL check. */
@@ -266,7 +271,7 @@ export interface Agent {
    */
   forceLeave(name: string, options?: RequestOptions & { prune?: boolean; wan?: boolean }): Promise<void>
   /** Enables or disables maintenance mode for one service or, if `service` is omitted, for the node. */
-  maintain(input: { enable: boolean; service?: string; reason?: string }, options?: RequestOptions): Promise<void>
+  maintain(input: { enable: boolean; service?: string; reason?: string }, options?: OwnNodeOptions): Promise<void>
   /** Streams the agent's log until the signal aborts or the agent stops. Chunks need not align with lines. */
   monitor(input?: { level?: string; json?: boolean }, options?: RequestOptions): Promise<AsyncIterable<Uint8Array>>
   /**
@@ -361,7 +366,8 @@ export function makeAgent(caller: Caller): Agent {
     checks: (options) => read('/v1/agent/checks', options),
     conditionalTags: (options) => read('/v1/agent/conditional-tags', options),
     registerService: (service, options) => put('/v1/agent/service/register', options, service),
-    deregisterService: (id, options) => put(`/v1/agent/service/deregister/${escapePath(id)}`, options),
+    deregisterService: (id, options) =>
+      put(`/v1/agent/service/deregister/${escapePath(id)}`, options, undefined, { 'if-node': options?.ifNode }),
     // Unlike a service's check, a standalone one has its ID in `ID`.
     registerCheck: ({ CheckID, ...check }, options) =>
       put('/v1/agent/check/register', options, { ID: CheckID, ...check }),
@@ -382,7 +388,11 @@ export function makeAgent(caller: Caller): Agent {
       if (service === '') throw new RangeError('service is empty: omit it to act on the whole node')
       const path =
         service === undefined ? '/v1/agent/maintenance' : `/v1/agent/service/maintenance/${escapePath(service)}`
-      return put(path, options, undefined, { enable: String(enable), reason: enable ? reason : undefined })
+      return put(path, options, undefined, {
+        enable: String(enable),
+        reason: enable ? reason : undefined,
+        'if-node': options?.ifNode,
+      })
     },
     monitor: ({ level, json } = {}, options) =>
       stream('/v1/agent/monitor', options, { loglevel: level, logjson: json }),

@@ -27,6 +27,9 @@ function ownerOf(datacenter: string, node: string, checks: Instance['Checks']): 
   return gossip === undefined ? 'none' : gossip.Status === 'critical' ? 'dead' : 'other'
 }
 
+/** A load balancer may send the request to another agent than the one that has served the page. */
+const ownNode = () => ({ ifNode: settings.node })
+
 async function perform(question: Confirmation, request: () => Promise<void>, done: string): Promise<void> {
   if (!(await confirm(question))) return
   try {
@@ -78,7 +81,7 @@ function InstanceButtons({ datacenter, instance }: { datacenter: string; instanc
       { title, body, action: texts.deregister, danger: true },
       () =>
         owner === 'own'
-          ? agentOf(datacenter).agent.deregisterService(Service.ID)
+          ? agentOf(datacenter).agent.deregisterService(Service.ID, ownNode())
           : agentOf(datacenter).catalog.deregister({ Datacenter: datacenter, Node: Node.Node, ServiceID: Service.ID }),
       texts.deregistered(Service.ID),
     )
@@ -156,7 +159,8 @@ function MaintenanceButton({ datacenter, service, isOn }: { datacenter: string; 
     )
     return perform(
       { title: isOn ? texts.endQuestion(name) : texts.startQuestion(name), body, action },
-      () => agentOf(datacenter).agent.maintain({ enable: !isOn, service, reason: reason.trim() || undefined }),
+      () =>
+        agentOf(datacenter).agent.maintain({ enable: !isOn, service, reason: reason.trim() || undefined }, ownNode()),
       isOn ? texts.ended : texts.started,
     )
   }

@@ -130,6 +130,15 @@ suite('the agent endpoints', () => {
     assert.equal((await api.request('GET', '/v1/agent/health/service/id/web')).status, 503)
   })
 
+  test('refuse a write that is meant for another agent', async () => {
+    const api = makeTestHttpApi()
+    await api.request('PUT', '/v1/agent/service/register', { body: '{"Name":"web"}' })
+    for (const path of ['maintenance', 'service/maintenance/web', 'service/deregister/web'])
+      assert.equal((await api.request('PUT', `/v1/agent/${path}?enable=true&if-node=other`)).status, 409, path)
+    assert.equal((await api.request('GET', '/v1/agent/health/service/id/web')).status, 200)
+    assert.equal((await api.request('PUT', '/v1/agent/service/deregister/web?if-node=X')).status, 200)
+  })
+
   test('stream the log from the requested level until the client disconnects', async () => {
     const api = makeTestHttpApi()
     const onLeave: (() => void)[] = []

@@ -53,6 +53,7 @@ import {
   vetServiceUpdate,
 } from '../../framework/permit.ts'
 import { runSlices } from '../../framework/slicer.ts'
+import { refuseOtherNode } from './if-node.ts'
 import { authorizeCheckRegistration, authorizeLocalOverrides, authorizeServiceRegistration } from './permit-local.ts'
 import { listWithShared } from './shared-lists.ts'
 import { sharesCheck, sharesService } from './shared-node.ts'
@@ -236,6 +237,7 @@ export async function serviceRegister(exchange: Exchange): Promise<HttpResponse>
 export async function serviceDeregister(exchange: Exchange): Promise<HttpResponse> {
   refuseNamespace(exchange)
   if (exchange.rest === '') throw new HttpError(404, 'ServiceID missing')
+  refuseOtherNode(exchange)
   const shared = sharesService(exchange, exchange.rest) && (await deregisterShared(exchange, exchange.rest, ''))
   if (shared) return shared
   const caller = await authorizer(exchange)

@@ -15,6 +15,7 @@ import { HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
 import { token } from '../../framework/options.ts'
 import { authorizer, unknownService, vetServiceUpdate } from '../../framework/permit.ts'
+import { refuseOtherNode } from './if-node.ts'
 import { authorizeCheckIds } from './permit-local.ts'
 import { sharesService } from './shared-node.ts'
 import { maintainShared } from './shared-writes.ts'
@@ -47,6 +48,7 @@ const SERVICE_PARAMS = ['service', 'service-id', 'service_id']
 
 export async function nodeMaintenance(exchange: Exchange): Promise<HttpResponse> {
   const enable = readEnable(exchange)
+  refuseOtherNode(exchange)
   if (SERVICE_PARAMS.some((name) => exchange.params.has(name)))
     throw new HttpError(400, 'This request is for the whole node: for a service, use /v1/agent/service/maintenance/ID')
   authorizeCheckIds(await authorizer(exchange), exchange.backend.self, [NODE_MAINTENANCE])
@@ -57,6 +59,7 @@ export async function serviceMaintenance(exchange: Exchange): Promise<HttpRespon
   const { rest: id, backend } = exchange
   if (id === '') throw new HttpError(400, 'Missing service ID')
   const enable = readEnable(exchange)
+  refuseOtherNode(exchange)
   refuseNamespace(exchange)
   const shared = sharesService(exchange, id) && (await maintainShared(exchange, enable))
   if (shared) return shared

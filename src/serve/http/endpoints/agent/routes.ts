@@ -58,7 +58,7 @@ export const AGENT_ENDPOINTS: readonly Endpoint[] = [
   put('/v1/agent/maintenance', nodeMaintenance, SMALL_BODY, {
     summary: 'Enable or disable node maintenance mode',
     permission: requires('node:write'),
-    parameters: ['enable', 'reason'],
+    parameters: ['enable', 'reason', 'if-node'],
   }),
   put('/v1/agent/reload', reload, SMALL_BODY, {
     summary: "Reload the agent's configuration",
@@ -310,11 +310,12 @@ export const AGENT_ENDPOINTS: readonly Endpoint[] = [
   put('/v1/agent/service/deregister/{id}', serviceDeregister, SMALL_BODY, {
     summary: 'Deregister a local service',
     permission: requires('service:write'),
+    parameters: ['if-node'],
   }),
   put('/v1/agent/service/maintenance/{id}', serviceMaintenance, SMALL_BODY, {
     summary: 'Enable or disable maintenance mode for a local service',
     permission: requires('service:write'),
-    parameters: ['enable', 'reason'],
+    parameters: ['enable', 'reason', 'if-node'],
   }),
 ]
 

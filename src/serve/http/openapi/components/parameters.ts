@@ -35,6 +35,7 @@ export const PARAMETERS = {
   tag: parameter('Tag that instances must have; may be repeated', listOrNull(string)),
   passing: present('Return only instances whose checks are all passing'),
   enable: parameter('true enables maintenance mode, false disables it', boolean),
+  'if-node': parameter('Fail with 409 unless this is the name of the agent, as for a request through a load balancer'),
   reason: parameter('Reason for the maintenance, stored in the notes of the maintenance check'),
   loglevel: parameter('Minimum log level', { enum: ['trace', 'debug', 'info', 'warn', 'error'] }),
   logjson: present('Format log lines as JSON'),
