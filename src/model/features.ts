@@ -89,6 +89,8 @@ export const FEATURES = {
   'separate-drains': { title: 'drains that differ only in their reason', level: 14 },
   /** Never refused: a session is stored without its creator instead (core/methods/kv/session-end.ts). */
   'session-creators': { title: "records of sessions' creators", level: 14 },
+  /** Never refused: an agent withdraws a failing instance instead (core/local/sync-instance.ts). */
+  'check-updates': { title: "updates of checks with the agent's token", level: 14 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

@@ -272,6 +272,7 @@ const WRITES = {
     isUrgent: ({ Check, SkipNodeUpdate }) => Boolean(Check && SkipNodeUpdate),
     changes: 'data',
   },
+  'Catalog.UpdateCheck': { ...WRITE, size: 'registration', isUrgent: always, changes: 'data' },
   'ConfigEntry.Apply': { ...ENTRY_WRITE, size: 'config-entry', revokes: hasIntentions },
   'ConfigEntry.Delete': { ...ENTRY_WRITE, size: 'document', revokes: hasIntentions },
   // Operators take instances out of service during incidents, when the servers may be overloaded too.

@@ -16,7 +16,9 @@ const SCENARIOS: Record<string, Faults> = {
   'servers that refuse some rows': { refusals: true },
   'servers that fail and hang': { outages: true },
   'deleted tokens': { deletedTokens: true },
+  'deleted tokens and older servers': { deletedTokens: true, olderServers: true },
   'deleted tokens and outages': { deletedTokens: true, outages: true },
+  'deleted tokens, outages and older servers': { deletedTokens: true, outages: true, olderServers: true },
 }
 
 for (const [name, faults] of Object.entries(SCENARIOS)) {

@@ -279,6 +279,7 @@ function codeOf(error: unknown): ErrorCode {
 function operationName(method: LocalCall['method'], args: object): string {
   const has = (name: string) => Boolean((args as Record<string, unknown>)[name])
   if (method === 'Catalog.Deregister') return `${has('ServiceID') ? 'service' : 'check'}.deregistration`
+  if (method === 'Catalog.UpdateCheck') return 'check.registration'
   if (has('Service')) return 'service.registration'
   return `${has('Check') || has('Checks') ? 'check' : 'node'}.registration`
 }

@@ -104,6 +104,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
     ...localOptions(deps),
     unsyncedTag: deps.unsyncedTag,
     serversReadReports: () => features.refusal({ feature: 'unsynced-reports' }) === undefined,
+    serversUpdateChecks: () => features.refusal({ feature: 'check-updates' }) === undefined,
     refusal(service) {
       const use = serviceUse(service)
       const reason = use && features.refusal(use)

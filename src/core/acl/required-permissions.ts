@@ -91,6 +91,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
 
   'Catalog.Register': requires('node:write', 'service:write'),
   'Catalog.Deregister': requires('node:write', 'service:write'),
+  'Catalog.UpdateCheck': requires('node:write'),
   'Catalog.ListDatacenters': NO_PERMISSIONS,
   'Catalog.ListNodes': filters('node:read'),
   'Catalog.ListServices': filters('service:read'),

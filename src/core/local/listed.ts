@@ -22,7 +22,7 @@ export class Listed {
   #hasAllNodeChecks = false
   /** Whether a read has shown all rows. */
   #isComplete = false
-  readonly #services = new Map<string, Pick<NodeService, 'Service' | 'Tags'>>()
+  readonly #services = new Map<string, Pick<NodeService, 'Service' | 'Tags' | 'Address' | 'Port'>>()
   readonly #checks = new Map<string, HealthCheck>()
   readonly #checksByService = new Map<string, Set<HealthCheck>>()
 
@@ -38,6 +38,12 @@ export class Listed {
   /** Whether the catalog may have a check of this service, or for "" of the node, without the agent's knowledge. */
   mayHaveUnknownChecks(service: string): boolean {
     return !this.#isComplete && (service !== '' || !this.#hasAllNodeChecks)
+  }
+
+  /** Whether the catalog is known to have the instance under another name, address or port. */
+  isElsewhere({ ID, Service, Address, Port }: NodeService): boolean {
+    const row = this.#services.get(fold(ID))
+    return row !== undefined && (row.Service !== Service || row.Address !== Address || row.Port !== Port)
   }
 
   tagsOf(id: string): readonly string[] {
@@ -62,8 +68,8 @@ export class Listed {
     return found
   }
 
-  setService({ ID, Service, Tags }: NodeService): void {
-    this.#services.set(fold(ID), { Service, Tags })
+  setService({ ID, Service, Tags, Address, Port }: NodeService): void {
+    this.#services.set(fold(ID), { Service, Tags, Address, Port })
   }
 
   setCheck(check: HealthCheck): void {

@@ -155,6 +155,7 @@ export function describeEffect(effect: Exclude<LocalEffect, { kind: 'store' }>):
       if ('Service' in args && args.Service) what.push(`service ${args.Service.ID}`)
       if ('Check' in args && args.Check) what.push(`check ${args.Check.CheckID} ${args.Check.Status}`)
       if ('Checks' in args && args.Checks) what.push(`checks ${args.Checks.map((one) => one.CheckID).join(' ')}`)
+      if ('Status' in args) what.push(args.Status)
       if ('ServiceID' in args && args.ServiceID) what.push(`service ${args.ServiceID}`)
       if ('CheckID' in args && args.CheckID) what.push(`check ${args.CheckID}`)
       return `call ${effect.method} ${what.join(', ')}`.trimEnd()

@@ -86,6 +86,8 @@ export interface LocalSettings {
   unsyncedTag?: UnsyncedChannel
   /** Whether every server reads unsynced reports, so that any leader removes the checks when a report ends. */
   serversReadReports?(): boolean
+  /** Whether every server has `Catalog.UpdateCheck`. */
+  serversUpdateChecks?(): boolean
   /** Whether registrations are persisted. If false, no `store` effects are emitted. */
   durable: boolean
 }
@@ -223,7 +225,12 @@ export type LocalInput =
   | { kind: 'central-denied'; id: string }
   | { kind: 'alias-failed'; request: number; message: string }
 
-export type SyncMethod = 'Catalog.NodeServiceList' | 'Health.NodeChecks' | 'Catalog.Register' | 'Catalog.Deregister'
+export type SyncMethod =
+  | 'Catalog.NodeServiceList'
+  | 'Health.NodeChecks'
+  | 'Catalog.Register'
+  | 'Catalog.Deregister'
+  | 'Catalog.UpdateCheck'
 
 /** An RPC to perform. Report `reply` or `failed` with the same ID. Calls may overlap. */
 export interface LocalCall<M extends SyncMethod = SyncMethod> {

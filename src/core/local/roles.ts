@@ -22,6 +22,13 @@ export function isRole(state: LocalState, service: NodeService, tag: string): bo
   )
 }
 
+/** Whether the catalog is known to show a role that the instance lacks. */
+export function showsLostRole(state: LocalState, service: NodeService): boolean {
+  if (adoptsTags(state, service)) return false
+  const own = new Set(service.Tags?.map(fold))
+  return state.listed.tagsOf(service.ID).some((tag) => !own.has(fold(tag)) && isRole(state, service, tag))
+}
+
 /** The conditional tags of an instance whose probes have had no result yet. They are neither present nor lost. */
 export function unprobedTags(state: LocalState, id: string): string[] {
   return [...(state.unprobedTags.get(probedIdOf(state, id)) ?? [])]

@@ -3,6 +3,7 @@
  */
 
 import type { RegisterRequest } from '../../model/catalog/catalog.ts'
+import type { HealthCheck } from '../../model/catalog/health.ts'
 import type { Origin } from '../../model/catalog/origin.ts'
 import { sentBy } from '../../model/catalog/sender.ts'
 import type { ErrorCode } from '../../model/errors.ts'
@@ -53,6 +54,14 @@ export function registration(settings: LocalSettings, Token: string, rows: Rows)
     ...(settings.locality && { Locality: settings.locality }),
   }
   return { method: 'Catalog.Register', args: { ...node, ...sentBy('own-agent'), SkipNodeUpdate: true, Token, ...rows } }
+}
+
+export function checkUpdate(settings: LocalSettings, { CheckID, ServiceID, Status, Output }: HealthCheck): Call {
+  const node = { Datacenter: settings.datacenter, Node: settings.nodeName, NodeID: settings.nodeId }
+  return {
+    method: 'Catalog.UpdateCheck',
+    args: { ...node, CheckID, ServiceID, Status, Output, Token: agentToken(settings) },
+  }
 }
 
 export type RowId = { ServiceID: string } | { CheckID: string }

@@ -1,10 +1,11 @@
 /**
- * Writes one service instance with its checks, normally in one request. If the servers do not accept that it is
- * critical, the agent withdraws it from the catalog.
+ * Writes one service instance with its checks, normally in one request. If a check's token is denied, the agent's own
+ * token updates its status. If the servers still do not accept that the instance is critical, the agent withdraws it.
  */
 import type { NodeService } from '../../model/catalog/catalog.ts'
 import type { HealthCheck } from '../../model/catalog/health.ts'
 import { CRITICAL, PASSING, severity, worst } from './listed.ts'
+import { showsLostRole } from './roles.ts'
 import type { Failure, Task } from './sync-calls.ts'
 import type { InstancePlan, Planned } from './sync-plan.ts'
 import type { SyncWrites } from './sync-writes.ts'
@@ -17,6 +18,8 @@ interface Batch {
   checks: Planned<HealthCheck>[]
   /** Whether it includes the service, unless an earlier batch has written that. */
   hasService: boolean
+  /** Set if the token was denied. The batch then has one check, of which only the status is written. */
+  denial?: Failure
 }
 
 const rowsOf = ({ checks }: Pick<Batch, 'checks'>) => checks.map(({ row }) => row)
@@ -80,19 +83,18 @@ export class InstanceSync {
     const { id } = this.#plan
     const service = batch.hasService ? this.#service : undefined
     if (writes.failure !== null || this.#isOutdated() || (service === undefined && batch.checks.length === 0)) return
+    if (batch.denial !== undefined) return yield* this.#updateStatus(batch, batch.denial)
     const failure = yield* writes.register(batch.token, service?.row, rowsOf(batch))
     if (failure === undefined) {
       if (service !== undefined) this.#service = undefined
       return
     }
     if (failure.cause === 'denied' && this.#lendServiceToken(batch)) return
-    if (this.#hasNeverHadPermission(batch, failure)) {
-      const denied = new Set(rowsOf(batch).map(({ CheckID }) => CheckID))
-      this.#health = this.#health.filter(({ CheckID }) => !denied.has(CheckID))
-      // The verdict is about the present checks, so it does not let an older plan list the instance without them.
-      if (this.#hasChanged()) writes.postponed.services.add(id)
-      return
-    }
+    // If the catalog has the service from earlier, its health must stay current.
+    const mayBeListed = failure.cause !== 'denied' || state.listed.serviceName(id) !== undefined
+    const triesChecksAlone = service !== undefined && mayBeListed
+    if (failure.cause === 'denied' && !triesChecksAlone && this.#planStatusUpdates(batch, failure)) return
+    if (this.#hasNeverHadPermission(batch, failure)) return this.#ignore(batch)
     this.#error ??= failure.message
     if (failure.cause === 'missing' && this.#plan.service === undefined) {
       // Someone deleted the service, and perhaps the node's checks too.
@@ -106,15 +108,44 @@ export class InstanceSync {
       }
       writes.refuse((service ?? batch.checks[0]!).ticket, failure)
     } else if (failure.cause === 'full') writes.refuse(service?.ticket, failure)
-    // If the catalog has the service from earlier, its health must stay current.
-    const mayBeListed = failure.cause !== 'denied' || state.listed.serviceName(id) !== undefined
-    if (service !== undefined && mayBeListed) yield* this.#send({ ...batch, hasService: false })
+    if (triesChecksAlone) yield* this.#send({ ...batch, hasService: false })
+  }
+
+  /** @returns whether the batch's checks are planned again, each by itself */
+  #planStatusUpdates({ token, checks }: Batch, denial: Failure): boolean {
+    if (!checks.some(({ row }) => this.#writes.mayUpdateStatus(row))) return false
+    const updates = checks.map((check) => ({ token, checks: [check], hasService: false, denial }))
+    this.#batches = [...this.#batches, ...updates].sort(worstFirst)
+    return true
+  }
+
+  *#updateStatus(batch: Batch, denial: Failure): Task {
+    const { row } = batch.checks[0]!
+    const listed = this.#writes.deps.state.listed.check(row.CheckID)
+    const worsens = listed === undefined ? severity(row) === CRITICAL : severity(row) > severity(listed)
+    if ((worsens || !this.#isListedWrongly()) && (yield* this.#writes.updateStatus(row))) return
+    if (this.#hasNeverHadPermission(batch, denial)) this.#ignore(batch)
+    else this.#error ??= denial.message
+  }
+
+  /** Whether a recovery would send callers to where the instance no longer is, or to a role that it has lost. */
+  #isListedWrongly(): boolean {
+    const { state } = this.#writes.deps
+    const service = this.#plan.service?.row
+    return service !== undefined && (state.listed.isElsewhere(service) || showsLostRole(state, service))
+  }
+
+  #ignore(batch: Batch): void {
+    const denied = new Set(rowsOf(batch).map(({ CheckID }) => CheckID))
+    this.#health = this.#health.filter(({ CheckID }) => !denied.has(CheckID))
+    // The verdict is about the present checks, so it does not let an older plan list the instance without them.
+    if (this.#hasChanged()) this.#writes.postponed.services.add(this.#plan.id)
   }
 
   /**
    * A check from a file falls back on its service's token. Consul never shows such a check, so it enters the catalog
    * only when it passes, and only if the agent could remove it after it has left the file. A caller's check never falls
-   * back, since deleting a token must end its effect.
+   * back, since a deleted token must not add or change one.
    * @returns whether the batch's checks are planned again
    */
   #lendServiceToken({ token: denied, checks }: Batch): boolean {

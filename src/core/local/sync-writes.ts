@@ -8,10 +8,11 @@ import { originOf } from '../../model/catalog/origin.ts'
 import { unsyncedKindOf } from '../../model/catalog/unsynced-check.ts'
 import type { ErrorCode } from '../../model/errors.ts'
 import { PASSING, severity } from './listed.ts'
-import { runsDifferently } from './same.ts'
+import { runsDifferently, sameCheck } from './same.ts'
 import { type CheckEntry, type Ids, noIds, type ServiceEntry, TABLES } from './state.ts'
 import {
   agentToken,
+  checkUpdate,
   deregistration,
   type Failure,
   failureOf,
@@ -29,6 +30,7 @@ const WORDING = {
   node: ['Synced node info', 'Syncing node info', 'Node info update blocked by ACLs'],
   service: ['Synced service', 'Syncing service', 'Service registration blocked by ACLs'],
   check: ['Synced check', 'Syncing check', 'Check registration blocked by ACLs'],
+  status: ["Synced check status with the agent's token", 'Syncing check status', 'Check status update blocked by ACLs'],
   'delete-service': ['Deregistered service', 'Deregistering service', 'Service deregistration blocked by ACLs'],
   'delete-check': ['Deregistered check', 'Deregistering check', 'Check deregistration blocked by ACLs'],
 } as const
@@ -68,17 +70,19 @@ export class SyncWrites {
     if (this.postponed.checks.has(id)) return
     const failure = yield* this.register(token, undefined, [row])
     if (failure?.cause === 'refused') this.refuse(ticket, failure)
-    if (failure?.cause !== 'denied' || state.listed.floor([row]) >= severity(row)) return
+    if (failure?.cause !== 'denied' || (yield* this.updateStatus(row))) return
+    if (this.failure !== null || state.listed.floor([row]) >= severity(row)) return
     // A configured check whose token never had permission would stay critical, and the whole node with it.
     const wasPermitted = state.listed.check(id) !== undefined || !state.checks.get(id)?.configured
     if (!wasPermitted || (yield* this.register(agentToken(settings), undefined, [row]))) return
+    if (settings.serversUpdateChecks?.()) return
     const message = "Reported a failing node check with the agent's token; it needs a valid token to pass again"
     log('warn', message, { check: id, error: failure.message })
   }
 
   /** Writes a service, checks, or both, atomically. */
   *register(token: string, Service: NodeService | undefined, rows: HealthCheck[]): Task<Failure | undefined> {
-    const { state, settings, checks } = this.deps
+    const { state, settings } = this.deps
     const Checks = this.#forced(rows)
     const sent = Checks.length > 1 ? { Checks } : Checks[0] && { Check: Checks[0] }
     const call = registration(settings, token, { ...(Service && { Service }), ...sent })
@@ -98,14 +102,35 @@ export class SyncWrites {
       this.unwritten.services.delete(Service.ID)
       if (!state.dirty.services.has(Service.ID)) state.retagged.delete(Service.ID)
     }
-    for (const row of rows) {
-      const id = row.CheckID
-      state.listed.setCheck(row)
-      state.restoredChecks.delete(id)
-      this.unwritten.checks.delete(id)
-      if (state.check(id)?.check === row) checks.sent(id)
-    }
+    for (const row of rows) this.#checkWritten(row)
     return undefined
+  }
+
+  /** Whether `updateStatus` may succeed. */
+  mayUpdateStatus({ CheckID, ServiceID }: HealthCheck): boolean {
+    const { state, settings } = this.deps
+    if (this.isAgentDenied || !settings.serversUpdateChecks?.()) return false
+    const listed = state.listed.check(CheckID)
+    return listed === undefined ? state.listed.mayHaveUnknownChecks(ServiceID) : listed.ServiceID === ServiceID
+  }
+
+  /**
+   * Writes only the status and output of a check whose own token is denied, with the agent's token.
+   * @returns false if the catalog lacks the check, or the write has failed
+   */
+  *updateStatus(row: HealthCheck): Task<boolean> {
+    const { state, settings } = this.deps
+    if (!this.mayUpdateStatus(row)) return false
+    const { CheckID, Status, Output } = row
+    const failure = yield* write(settings, checkUpdate(settings, row))
+    this.isAgentDenied ||= failure?.cause === 'denied'
+    if (failure?.cause === 'missing' || failure?.errorKind === 'unknown-method') return false
+    this.#report('status', { check: CheckID }, failure)
+    if (failure !== undefined) return false
+    const listed = { ...(state.listed.check(CheckID) ?? row), Status, Output }
+    if (sameCheck(row, listed, true) && !runsDifferently(row, listed)) this.#checkWritten(row)
+    else state.listed.setCheck(listed)
+    return true
   }
 
   *removeService(id: string, entry: ServiceEntry): Task {
@@ -174,6 +199,15 @@ export class SyncWrites {
 
   postpone(ids: Record<keyof Ids, Iterable<string>>): void {
     for (const table of TABLES) for (const id of ids[table]) this.postponed[table].add(id)
+  }
+
+  #checkWritten(row: HealthCheck): void {
+    const { state, checks } = this.deps
+    const id = row.CheckID
+    state.listed.setCheck(row)
+    state.restoredChecks.delete(id)
+    this.unwritten.checks.delete(id)
+    if (state.check(id)?.check === row) checks.sent(id)
   }
 
   /** Call before a service is deregistered. The checks that the agent still has would seem never to have been listed. */

@@ -173,7 +173,7 @@ export class Sync {
   #call(now: Instant, call: Call): number {
     const id = ++this.#lastCallId
     this.#pendingCalls += 1
-    if (call.method === 'Catalog.Register' || call.method === 'Catalog.Deregister') this.#wroteAt = now
+    if (call.method !== 'Catalog.NodeServiceList' && call.method !== 'Health.NodeChecks') this.#wroteAt = now
     if (call.method === 'Catalog.Register') this.#deps.reporter.assessor.offered(call.args as RegisterRequest)
     this.#deps.answers.called(now)
     this.#deps.emit({ kind: 'call', id, ...call })

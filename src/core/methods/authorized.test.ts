@@ -58,6 +58,7 @@ const ENTRIES: readonly ConfigEntry[] = [
 ]
 
 const SHARED = { Node: SHARED_NODE_DEFAULT, ServiceID: SECRET }
+const NODE_ID = '00000000-0000-4000-8000-000000000001'
 const LEASE = aCheck({ CheckID: SECRET, ServiceID: SECRET, Definition: { ...NO_DEFINITION, TTL: 1e10 } })
 const SHARED_SERVICE = {
   ...SHARED,
@@ -74,7 +75,7 @@ function withData() {
   const cluster = makeCluster({ applied: 9 })
   for (const Kind of ['', 'terminating-gateway'] as const) {
     cluster.call('Catalog.Register', {
-      ...aRegistration({ Node: SECRET, Address: '10.0.0.1' }),
+      ...aRegistration({ Node: SECRET, ID: NODE_ID, Address: '10.0.0.1' }),
       Service: aService({ ID: Kind || SECRET, Service: Kind ? GATEWAY : SECRET, Kind, Port: 1 }),
       Check: aCheck({ CheckID: Kind || SECRET, Name: SECRET, ServiceID: Kind || SECRET, Status: 'warning' }),
     })
@@ -195,6 +196,9 @@ const SAMPLES: Samples = {
     { ...aRegistration({ Node: SECRET, Address: '10.0.0.2' }), Service: aService({ Service: SECRET }) },
   ],
   'Catalog.Deregister': () => [{ Node: SECRET, ServiceID: SECRET }],
+  'Catalog.UpdateCheck': () => [
+    { Node: SECRET, NodeID: NODE_ID, CheckID: SECRET, ServiceID: SECRET, Status: 'passing', Output: '' },
+  ],
   'Catalog.GatewayServices': () => [{ ServiceName: GATEWAY }],
   'Agentless.RegisterService': () => [SHARED_SERVICE],
   'Agentless.RegisterCheck': () => [{ ...SHARED, Check: { ...LEASE, CheckID: 'another' } }],

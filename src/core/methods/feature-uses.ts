@@ -174,5 +174,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'template-conditions': { 'prepared-queries': queryUse },
   'separate-drains': {},
   'session-creators': {},
+  'check-updates': {},
   'acl-cas': {},
 }

@@ -59,6 +59,7 @@ const PATHS: { readonly [M in Method]?: (args: Args<M>) => string | undefined } 
   'Agentless.Renew': (args) => named(node(args) ?? 'Catalog.', args.CheckID),
   'Catalog.Deregister': node,
   'Catalog.Register': node,
+  'Catalog.UpdateCheck': node,
   'ConfigEntry.Apply': entry,
   'ConfigEntry.Delete': entry,
   'ConnectCA.Sign': nothing,

@@ -61,6 +61,14 @@ export interface DeregisterRequest extends WriteRequest, ToDatacenter, Imported 
   CheckID?: string
 }
 
+/** An agent's result for a check that the catalog has, if the check's own token is denied. */
+export interface UpdateCheckRequest
+  extends WriteRequest,
+    ToDatacenter,
+    Pick<HealthCheck, 'Node' | 'CheckID' | 'ServiceID' | 'Status' | 'Output'> {
+  NodeID: string
+}
+
 export interface DCSpecificRequest extends QueryOptions, ToDatacenter {
   NodeMetaFilters?: Record<string, string> | null
   Source?: QuerySource
@@ -120,6 +128,7 @@ export interface IndexedNodeServiceList extends QueryMeta {
 export interface CatalogMethods {
   'Catalog.Register': { args: RegisterRequest; reply: Empty }
   'Catalog.Deregister': { args: DeregisterRequest & WithOrigin; reply: Empty }
+  'Catalog.UpdateCheck': { args: UpdateCheckRequest; reply: Empty }
   'Catalog.ListDatacenters': { args: QueryOptions; reply: string[] }
   'Catalog.ListNodes': { args: CatalogRequest; reply: IndexedNodes }
   'Catalog.ListServices': { args: CatalogRequest; reply: IndexedServices }

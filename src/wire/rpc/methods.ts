@@ -52,7 +52,15 @@ import {
 import { ACL_METHOD_CODECS } from '../structs/acl-methods.ts'
 import { autoConfigRequest, autoConfigResponse, signedResponse } from '../structs/auto-config.ts'
 import { autopilotConfig, autopilotSetConfigRequest } from '../structs/autopilot.ts'
-import { deregisterArgs, IMPORTED, node, nodeService, registerRequest, serviceNode } from '../structs/catalog.ts'
+import {
+  deregisterArgs,
+  IMPORTED,
+  node,
+  nodeService,
+  registerRequest,
+  serviceNode,
+  updateCheckRequest,
+} from '../structs/catalog.ts'
 import {
   configEntryDeleteResponse,
   configEntryQuery,
@@ -309,6 +317,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },
   'Catalog.Register': { args: registerRequest, reply: empty },
   'Catalog.Deregister': { args: deregisterArgs, reply: empty },
+  'Catalog.UpdateCheck': { args: updateCheckRequest, reply: empty },
   'Catalog.ListDatacenters': { args: read, reply: texts },
   'Catalog.ListNodes': { args: catalogRequest, reply: indexedNodes },
   'Catalog.ListServices': { args: catalogRequest, reply: indexedServices },

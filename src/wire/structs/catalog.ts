@@ -1,6 +1,6 @@
 /** Wire structs of nodes and services (docs/internals/rpc.md). */
 
-import type { DeregisterRequest, RegisterRequest } from '../../model/catalog/catalog.ts'
+import type { DeregisterRequest, RegisterRequest, UpdateCheckRequest } from '../../model/catalog/catalog.ts'
 import * as nodes from '../../model/catalog/node.ts'
 import type { WithOrigin } from '../../model/catalog/origin.ts'
 import * as services from '../../model/catalog/service.ts'
@@ -47,3 +47,13 @@ export const registerRequest = openStruct<RegisterRequest>({
 const DEREGISTER = { ...WRITE_REQUEST, ...IMPORTED, Node: text, ServiceID: text, CheckID: text }
 export const deregisterRequest = struct<DeregisterRequest>(DEREGISTER)
 export const deregisterArgs = struct<DeregisterRequest & WithOrigin>({ ...DEREGISTER, ...WITH_ORIGIN })
+
+export const updateCheckRequest = struct<UpdateCheckRequest>({
+  ...WRITE_REQUEST,
+  Node: text,
+  NodeID: text,
+  CheckID: text,
+  ServiceID: text,
+  Status: text,
+  Output: text,
+})

@@ -41,18 +41,31 @@ export class Servers {
     const { Token = '', Service, Check, Checks } = args as Partial<RegisterRequest>
     if (Token === AGENT_TOKEN) {
       const passes = [Check, ...(Checks ?? [])].some((check) => check?.Status === 'passing')
-      assert.ok(!Service && !passes, "the agent's token makes nothing healthy")
+      assert.ok(!Service && !passes, "the agent's token registers nothing healthy")
     }
     try {
       if (this.deletedTokens.has(Token)) throw new ConsulError('acl-not-found')
       if (JSON.stringify(args).includes(OVERSIZED)) throw new ConsulError('too-large', 'Check too large: by far')
       const authorizer = Token === AGENT_TOKEN ? AGENT : BY_KIND[Token.split('-')[0]!]!
-      return { kind: 'reply', id, reply: this.#cluster.call(method, structuredClone(args), authorizer) }
+      const before = method === 'Catalog.UpdateCheck' && this.#definitions()
+      const reply = this.#cluster.call(method, structuredClone(args), authorizer)
+      if (before) assert.deepEqual(this.#definitions(), before, 'an update changes only a status and an output')
+      return { kind: 'reply', id, reply }
     } catch (error) {
       if (!(error instanceof ConsulError)) throw error
       // RPC transmits only the text.
       const { code, kind: errorKind, message } = errorFromText(error.message)
       return { kind: 'failed', id, code, errorKind, message }
     }
+  }
+
+  /** A check's copy of its service's tags is renewed by any write. */
+  #definitions(): object[] {
+    return [...this.view().rows.values()].map((row) => ({
+      ...JSON.parse(row),
+      Status: '',
+      Output: '',
+      ServiceTags: [],
+    }))
   }
 }

@@ -15,6 +15,8 @@ export interface Faults {
   refusals?: boolean
   outages?: boolean
   deletedTokens?: boolean
+  /** They lack `Catalog.UpdateCheck`. */
+  olderServers?: boolean
 }
 
 interface Open {
@@ -58,7 +60,7 @@ export class World {
     this.#faults = faults
     this.#requests = new Requests(random, faults.refusals ?? false)
     const tokens = { agent: () => AGENT_TOKEN, user: () => this.#defaultToken, configured: () => '' }
-    this.#local = new Local({ ...PLAIN, tokens, random })
+    this.#local = new Local({ ...PLAIN, tokens, random, serversUpdateChecks: () => !faults.olderServers })
     this.#step({ kind: 'start' })
   }
 
@@ -154,8 +156,26 @@ export class World {
     this.#history = this.#history.slice(-1)
     this.#checkHealth()
     assert.ok(!isInvalid(JSON.stringify([...this.#files.values()])), 'no refused row is persisted')
-    if (this.#servers.deletedTokens.size > 0) this.#checkNothingIsHeldBack()
-    else assert.deepEqual(differences(this.#listed, this.#history[0]!), [], 'the catalog equals the agent')
+    if (this.#servers.deletedTokens.size === 0)
+      return assert.deepEqual(differences(this.#listed, this.#history[0]!), [], 'the catalog equals the agent')
+    if (!this.#faults.olderServers) this.#checkHealthFollows()
+    this.#checkNothingIsHeldBack()
+  }
+
+  /** Whatever has become of its tokens, an instance that the catalog has with all its checks has their statuses. */
+  #checkHealthFollows(): void {
+    const { rows, owners } = this.#listed
+    const services = this.#local.services().map(({ service }) => service)
+    const checks = this.#local.checks().map(({ check }) => check)
+    for (const service of [undefined, ...services]) {
+      const id = service?.ID ?? ''
+      const row = JSON.parse(rows.get(`service ${id}`) ?? '{}')
+      if (service !== undefined && (row.Service !== service.Service || row.Port !== service.Port)) continue
+      const own = checks.filter(({ ServiceID }) => ServiceID === id)
+      if (own.some(({ CheckID }) => owners.get(CheckID) !== id)) continue
+      for (const { CheckID, Status } of own)
+        assert.equal(JSON.parse(rows.get(`check ${CheckID}`)!).Status, Status, `the status of ${CheckID} is current`)
+    }
   }
 
   /** Even with deleted tokens, no instance has to wait for a full sync to be listed with its health. */

@@ -15,6 +15,7 @@ import {
   fixedUuid,
   type Inputs,
   NO_OP,
+  nodeId,
   OTHER_ACCESSOR,
   SHARED,
 } from '../../e2e/authorization/inputs.ts'
@@ -124,6 +125,11 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
 
   'Catalog.Register': (i) => i.registration(),
   'Catalog.Deregister': (i) => i.deregistration(),
+  'Catalog.UpdateCheck': (i) => {
+    const Node = i.node()
+    const check = { CheckID: i.pick(CHECK_IDS), ServiceID: i.pick(['', i.serviceId()]) }
+    return { Node, NodeID: nodeId(Node), ...check, Status: 'warning', Output: '' }
+  },
   'Agentless.Renew': (i) => ({ Node: i.node(), CheckID: i.pick(CHECK_IDS), Status: 'warning', Output: '' }),
   'Agentless.Extend': (i) => ({ Node: i.node(), CheckID: i.pick(CHECK_IDS), Status: 'warning', Output: '' }),
   'Agentless.ExtendAll': (i) => ({

@@ -31,7 +31,7 @@ export class Writes {
   add(method: Method, scope: ChangeScope, args: unknown): number {
     const write = ++this.count
     const { Node, Service } = args as RegisterRequest
-    const isOwn = (method === 'Catalog.Register' || method === 'Catalog.Deregister') && fold(Node) === this.#nodeName
+    const isOwn = method.startsWith('Catalog.') && fold(Node) === this.#nodeName
     if (isOwn && this.#services.size < SERVICES_MAX) {
       this.#ownNode = write
       if (Service) this.#services.set(fold(Service.Service), write)

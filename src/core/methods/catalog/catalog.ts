@@ -50,6 +50,7 @@ import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central
 import { sortByDistance } from './near.ts'
 import { limitCheck, limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
 import { serviceList } from './service-list.ts'
+import { updateCheck } from './update-check.ts'
 import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './visibility.ts'
 
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
@@ -88,6 +89,8 @@ export const catalogMethods = withPeerReads({
     },
     reply: () => DONE,
   },
+
+  'Catalog.UpdateCheck': updateCheck,
 
   'Catalog.ListDatacenters': { kind: 'handler' },
 

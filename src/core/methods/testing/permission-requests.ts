@@ -46,6 +46,16 @@ function catalogWrites(ids: Ids): Requests {
       'a check': { Node: 'alpha', CheckID: 'ping', ...NO_NODE_WRITE },
       'an imported node': { Node: 'far', PeerName: PEER },
     },
+    'Catalog.UpdateCheck': {
+      "of a service's check": {
+        Node: 'ALPHA',
+        NodeID: NODE_ID,
+        CheckID: 'ping',
+        ServiceID: 'web',
+        Status: 'warning',
+        Output: '',
+      },
+    },
     'Agentless.RegisterService': {
       "with others' IDs": { ...shared, Service: service('new', { ID: 'task' }), Checks: [lease('alive', 'task')] },
     },
