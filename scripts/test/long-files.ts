@@ -163,6 +163,7 @@ export const LONG_FILES: readonly string[] = [
   'src/wire/json/gaps.test.ts',
   'test/e2e/acl/endpoint-permissions.test.ts',
   'test/e2e/acl/registration-tokens.test.ts',
+  'test/e2e/acl/rotation.test.ts',
   'test/e2e/agent/answers.test.ts',
   'test/e2e/agent/client-streaming.test.ts',
   'test/e2e/agent/instance-selection.test.ts',

@@ -129,18 +129,22 @@ for (const kind of ['ours', '1.16.4'] as const) {
       assert.equal((await at()).status, 200)
     })
 
-    test('an instance whose token is deleted is withdrawn when it fails, until it is registered again', async () => {
+    test("an instance whose token is deleted follows its check, or with Consul's server is withdrawn when it fails", async () => {
       const { AccessorID, SecretID } = await newToken({ ServiceIdentities: [{ ServiceName: 'orphan' }] })
       const definition = { Name: 'orphan', Check: { TTL, Status: 'passing' } }
       await put('service/register', definition, SecretID)
       await server.must('DELETE', `/v1/acl/token/${AccessorID}`)
-      for (const [verb, listed] of Object.entries({ warn: 1, fail: 0, pass: 0 })) {
+      const statuses = []
+      for (const verb of ['warn', 'fail', 'pass']) {
         await put(`check/${verb}/service:orphan`)
-        assert.equal((await instances('orphan')).length, listed, verb)
+        statuses.push([(await instances('orphan')).length, (await check('service:orphan'))?.Status].join(' ').trim())
       }
-      await cluster.until('the reason', async () =>
-        /Service withdrawn.*orphan.*ACL not found/.test(client.agent.output()),
-      )
+      assert.deepEqual(statuses, kind === 'ours' ? ['1 warning', '1 critical', '1 passing'] : ['1 passing', '0', '0'])
+      if (kind !== 'ours') {
+        await cluster.until('the reason', async () =>
+          /Service withdrawn.*orphan.*ACL not found/.test(client.agent.output()),
+        )
+      }
       await put('service/register', definition)
       assert.equal((await check('service:orphan'))?.Status, 'passing')
     })

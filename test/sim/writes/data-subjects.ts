@@ -125,6 +125,25 @@ const catalog: Subject = {
   ],
 }
 
+const AGENT_NODE = { Node: 'agent', ID: '00000000-0000-4000-8000-0000000000aa' }
+const registerCheck = () =>
+  call('Catalog.Register', aRegistration({ ...AGENT_NODE, Check: aCheck({ CheckID: 'disk', Name: 'disk' }) }))
+const updateCheck = (c: Choices) => {
+  const result = { CheckID: 'disk', ServiceID: '', Status: c.pick(STATUSES), Output: '' }
+  return call('Catalog.UpdateCheck', { Node: AGENT_NODE.Node, NodeID: AGENT_NODE.ID, ...result })
+}
+
+const checkUpdates: Subject = {
+  setUp: [registerCheck],
+  reads: [call('Health.NodeChecks', { Node: AGENT_NODE.Node })],
+  writes: [
+    updateCheck,
+    updateCheck,
+    registerCheck,
+    () => call('Catalog.Deregister', { Node: AGENT_NODE.Node, CheckID: 'disk' }),
+  ],
+}
+
 const renew = (Node: string, CheckID: string) => (c: Choices) =>
   call('Agentless.Renew', { Node, CheckID, Status: c.pick(STATUSES), Output: '' })
 const registerLease = (Node: string) => () => {
@@ -228,6 +247,7 @@ export const DATA_SUBJECTS = {
   retention,
   sessions,
   catalog,
+  checkUpdates,
   leases,
   heartbeats,
   agentApi,

@@ -1,7 +1,7 @@
 /** The rows of a world as the management token sees them, each with the permission that writing it needs. */
 import { fold } from '../../../src/core/store/engine/tables.ts'
 import type { NodeService } from '../../../src/model/catalog/catalog.ts'
-import type { HealthCheck } from '../../../src/model/catalog/health.ts'
+import { type HealthCheck, NO_DEFINITION } from '../../../src/model/catalog/health.ts'
 import { LOCAL, SHARED } from '../../e2e/authorization/inputs.ts'
 import type { World } from './fixture.ts'
 import type { Rules } from './rules.ts'
@@ -13,6 +13,8 @@ export interface Row {
   parent?: string
   /** Documented cascade: the token may write the node, and so deregister this row. */
   removable?: boolean
+  /** Documented: the token may write the node, and so change what this text of an agent's check leaves out. */
+  withoutResult?: string
 }
 export type Rows = Map<string, Row>
 
@@ -53,6 +55,10 @@ async function readRows(world: World, rules: Pick<Rules, 'may'>): Promise<Rows> 
       const reserved = ['serfhealth', '_node_maintenance'].includes(fold(check.CheckID)) && !may('node', node)
       add(`${scope} check ${check.CheckID}`, check, owned && !reserved, {
         removable,
+        ...(removable &&
+          json(check.Definition) === json(NO_DEFINITION) && {
+            withoutResult: json({ ...check, Status: '', Output: '', ModifyIndex: 0 }),
+          }),
         ...(service && { parent: `${scope} service ${service.ID}` }),
       })
     }
@@ -124,5 +130,6 @@ export function changesOf(before: Rows, after: Rows): Change[] {
 export function isAuthorized({ before, after }: Change, changes: readonly Change[]): boolean {
   if (before?.writable !== false && after?.writable !== false) return true
   if (after === undefined && before?.removable) return true
+  if (before?.withoutResult !== undefined && before.withoutResult === after?.withoutResult) return true
   return changes.some((other) => other.key === before?.parent && other.after === undefined)
 }
