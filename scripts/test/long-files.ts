@@ -199,6 +199,7 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/new-tokens.test.ts',
   'test/sim/state-copies.test.ts',
   'test/sim/consumers.test.ts',
+  'test/sim/deleted-tokens.test.ts',
   'test/sim/exactly-once.test.ts',
   'test/sim/new-voters.test.ts',
   'test/sim/node-probes.test.ts',

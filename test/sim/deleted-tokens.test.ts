@@ -106,16 +106,28 @@ for (const [name, change] of Object.entries({ port: { Port: 81 }, role: { Tags: 
     }))
 }
 
-for (const [name, removal] of Object.entries({ check: { CheckID: 'beat' }, service: { ServiceID: 'web' } })) {
-  test(`an update does not bring back a ${name} whose removal is being committed`, () =>
-    runIn(new Rotated(), async (dc) => {
-      const [at] = dc.servers
-      await dc.setUp(AGENT_RULES['reads services'])
-      at!.disk.configureLog({ delayMs: 300 })
-      const removed = dc.must('PUT /v1/catalog/deregister', { Node: 'client', ...removal }, { at })
-      await dc.sleep(10)
-      await Promise.all([dc.must('PUT /v1/agent/check/warn/beat'), removed])
-      await dc.sleep(FULL_SYNC_MS)
-      assert.deepEqual(await dc.checks(), { disk: 'passing', serfHealth: 'passing' })
-    }))
-}
+test('an update does not bring back a check whose removal is being committed', () =>
+  runIn(new Rotated(), async (dc) => {
+    const at = dc.servers[0]!
+    await dc.setUp(AGENT_RULES['reads services'])
+    at.disk.configureLog({ delayMs: 300, segmentBytes: 1 << 20 })
+    const removed = dc.must('PUT /v1/catalog/deregister', { Node: 'client', CheckID: 'beat' }, { at })
+    await dc.sleep(10)
+    await Promise.all([dc.must('PUT /v1/agent/check/warn/beat'), removed])
+    await dc.sleep(FULL_SYNC_MS)
+    assert.deepEqual(await dc.checks(), { disk: 'passing', serfHealth: 'passing' })
+  }))
+
+test('an instance that has left the catalog with its agent returns only with a valid token', () =>
+  runIn(new Rotated(), async (dc) => {
+    await dc.setUp(AGENT_RULES['reads services'])
+    await dc.client.terminate()
+    await dc.until('the removal', async () => Object.keys(await dc.checks()).length === 0)
+    await dc.client.start()
+    await dc.writable()
+    await dc.must('PUT /v1/agent/check/pass/beat')
+    await dc.sleep(FULL_SYNC_MS)
+    assert.deepEqual(await dc.checks(), { serfHealth: 'passing' })
+    await dc.must('PUT /v1/agent/service/register', WEB)
+    assert.equal(await dc.serves(), true)
+  }))

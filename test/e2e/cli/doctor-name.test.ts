@@ -195,18 +195,21 @@ suite('explaining a DNS name', { timeout: 240_000 }, () => {
     await expectReasons('app.service.consul', { included: ["app's"], 'not-synced': ['second'] })
   })
 
-  test('a deleted token is named before the status that it has left in the catalog', async () => {
+  test('a deleted token is named before what it has left in the catalog, but not for a check that fails', async () => {
     const own = await createToken('service "old" { policy = "write" }')
     await client.request('PUT', '/v1/agent/service/register', { Name: 'old', Check: { TTL: '1h' } }, own)
     const { Findings } = await expectReasons('old.service.consul', { 'service-check': ['old'] })
     assert.equal(Findings[0]!.Check, 'dns-service-check')
     const { AccessorID } = JSON.parse((await client.request('GET', '/v1/acl/token/self', undefined, own)).body)
     await server.must('DELETE', `/v1/acl/token/${AccessorID}`)
-    await client.must('PUT', '/v1/agent/check/pass/service:old')
     const token = await createToken(AGENT, ALL_NODES, 'service "old" { policy = "read" }')
-    const first = async () => (await explain('old.service.consul', { token })).Findings[0]!
-    await world.until('the token is blamed', async () => (await first()).Check === 'service-token')
-    assert.match((await first()).Summary, /of old cannot be updated, because its token was deleted/)
+    const first = async (name = 'old') => (await explain(`${name}.service.consul`, { token })).Findings[0]!
+    const isDenied = async () => (await client.request('GET', '/v1/agent/services', undefined, own)).status === 403
+    await world.until('the agent knows of the deletion', isDenied)
+    assert.equal((await first()).Check, 'dns-service-check')
+    await client.must('PUT', '/v1/agent/check/pass/service:old')
+    await expectReasons('old.service.consul', { included: ['old'] })
+    assert.match((await first('v2.old')).Summary, /of old may be out of date, because its token was deleted/)
     await client.must('PUT', '/v1/agent/service/deregister/old')
   })
 

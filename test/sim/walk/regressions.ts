@@ -91,5 +91,7 @@ export const REGRESSIONS = {
     'servers=1 clients=2 database: database c1 port in-file as-replica override promote reboot',
   'a secondary does not ask a stray server that has rejoined the WAN':
     'seed=71256 servers=3 clients=2 acl dc2 notifications: stray-server 48 power-cut 18',
+  'an instance recovers after its token was deleted':
+    'servers=1 tokens database: database c1 none revoke fail recover reboot fail recover',
   'a changed version tag withdraws nothing': 'servers=1 database: database c1 port upgrade',
 }

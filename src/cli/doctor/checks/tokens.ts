@@ -11,6 +11,8 @@ import { listOf, newTokenCommand, relativeTime } from '../wording.ts'
 const AGENT_TOKENS = 'guides/access-control.md#give-each-agent-its-tokens'
 /** From agent/enrollment/node-handlers.ts. */
 const UNKNOWN_NODE = 'the cluster does not know this node'
+const WITHOUT_TOKEN =
+  'an instance that is in the catalog can change at most its health, and does not return once it is removed, as when its agent leaves'
 const EXPIRY_WARNING_MS = 7 * 86_400_000
 
 /** @returns what is wrong with a token, to follow "its agent token"; undefined if nothing is, or it is not known */
@@ -136,7 +138,8 @@ export const serviceTokens: Check = function* (facts) {
     }
     for (const { Service, IsConfigured, Token } of DeniedServices.filter((each) => !sharing.includes(each))) {
       const Remedy = ownTokenRemedy(Service, IsConfigured)
-      yield { ...base, Summary: summary(Service, Token), Evidence: evidenceOf(Token), Remedy }
+      const Evidence = [...evidenceOf(Token), ...(Token.Status === 'not-found' ? [WITHOUT_TOKEN] : [])]
+      yield { ...base, Summary: summary(Service, Token), Evidence, Remedy }
     }
   }
 }

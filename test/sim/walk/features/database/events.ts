@@ -28,7 +28,12 @@ export const EVENTS: Record<string, Event> = {
     canRegister(scenario) && change(scenario, { isRegistered: false }, (it) => it.register()),
   'node-fails': (scenario) => setNodeCheck(scenario, false),
   'node-recovers': (scenario) => setNodeCheck(scenario, true),
-  revoke: (scenario) => revoke(scenario, scenario.deployment.serviceToken),
+  async revoke(scenario) {
+    const { deployment } = scenario
+    if (!(await revoke(scenario, deployment.serviceToken))) return false
+    scenario.syncsHealth = !deployment.has('no-agent-token') && !deployment.has('narrow-agent-token')
+    return true
+  },
   'revoke-agent': (scenario) => revoke(scenario, scenario.deployment.agentToken),
   /** Another service of the agent changes, so that the agent tries to sync. */
   async sync(scenario) {

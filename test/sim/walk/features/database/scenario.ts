@@ -30,6 +30,8 @@ export class Scenario {
   readonly situation: Situation
   /** Whether a token has been deleted, after which a sync may or may not succeed. */
   isRevoked = false
+  /** Whether that was the service's, and the agent's own token may keep the health current. */
+  syncsHealth = false
   /** Whether the agent has failed a request, whose effect is then unknown. */
   isUnknown = false
   /** Whether the agent may have exchanged its tags for the catalog's. */
@@ -103,6 +105,8 @@ export class Scenario {
     if (deployment.hasTool) situation.listed = situation.listed.map((state) => ({ ...state, tags: wanted.tags }))
     if (deployment.isDenied) situation.listed = []
     else if (!this.agent.isCutOff) situation.listed = this.isRevoked ? [...situation.listed, wanted] : [wanted]
+    const isHealthSynced = this.syncsHealth && situation.hasReports && !this.agent.isCutOff
+    if (isHealthSynced) situation.listed = situation.listed.map((state) => ({ ...state, isHealthy: wanted.isHealthy }))
     const isSynced = !this.agent.isCutOff && !this.isRevoked
     situation.wasWithdrawn =
       !isSynced && (situation.wasWithdrawn || !wanted.isHealthy || lostRoles(situation).length > 0)
