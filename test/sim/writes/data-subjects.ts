@@ -207,6 +207,8 @@ const DRAINED = ['drained-a', 'drained-b']
 const addDrainable = (Node: string) => () =>
   call('Catalog.Register', aRegistration({ Node, Service: aService({ Service: 'drainable' }) }))
 const withoutTimes = ({ Drains }: { Drains: ListedDrain[] }) => Drains.map(({ Node, Reason }) => ({ Node, Reason }))
+/** The drains of one target are listed in the order of their random IDs. */
+const byReason = (a: ListedDrain, b: ListedDrain) => a.Reason.localeCompare(b.Reason)
 
 const drains: Subject = {
   setUp: DRAINED.map(addDrainable),
@@ -218,7 +220,7 @@ const drains: Subject = {
     },
     (c) => {
       const read = c.earlier('Drain.List')
-      return call('Drain.Stop', (replyOf) => ({ ID: replyOf(read).Drains[0]?.ID ?? 'none' }))
+      return call('Drain.Stop', (replyOf) => ({ ID: replyOf(read).Drains.toSorted(byReason)[0]?.ID ?? 'none' }))
     },
   ],
 }

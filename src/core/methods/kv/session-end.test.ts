@@ -24,6 +24,7 @@ function setup(creator: Authorizer | undefined) {
   const lock = (Key: string, by: Authorizer) =>
     assert.ok(cluster.call('KVS.Apply', { Op: 'lock', DirEnt: { ...sampleEntry(Key), Session: ID } }, by))
   lock('pay/leader', PAY)
+  assert.equal(cluster.call('Session.Get', { SessionID: ID }).Sessions?.[0]?.Creator, undefined)
   const Session = aSession({ ID })
   const ways = {
     directly: (by: Authorizer) => void cluster.call('Session.Apply', { Op: 'destroy', Session }, by),

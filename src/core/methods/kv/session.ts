@@ -14,7 +14,7 @@ import { CHECKS_PROBLEM } from '../../../model/request-limits.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { filterRows } from '../../store/engine/slices.ts'
+import { filterRows, mapRows } from '../../store/engine/slices.ts'
 import { nodeSessions, sessionGet, sessionList } from '../../store/kv/session.ts'
 import { storedNodeName } from '../catalog/visibility.ts'
 import { refused, requirePermission } from '../errors.ts'
@@ -56,9 +56,9 @@ export const sessionMethods = {
   },
   'Session.List': sliced<'Session.List'>(function* (txn, _args, authorizer) {
     const found = yield* sessionList(txn)
-    if (authorizer.all || found.Sessions === null) return found
-    const Sessions = yield* filterRows(found.Sessions, ({ Node }) => authorizer.allowed('session', 'read', Node))
-    return { Index: found.Index, Sessions }
+    if (found.Sessions === null) return found
+    const readable = yield* filterRows(found.Sessions, ({ Node }) => authorizer.allowed('session', 'read', Node))
+    return { Index: found.Index, Sessions: yield* mapRows(readable, shown) }
   }),
   'Session.NodeSessions': {
     kind: 'read',
@@ -74,7 +74,7 @@ export const sessionMethods = {
 export function renewal(txn: ReadTxn, args: SessionSpecificRequest, authorizer: Authorizer): Found<IndexedSessions> {
   const found = sessionGet(txn, args.SessionID || args.Session || '')
   for (const session of found.Sessions ?? []) requirePermission(authorizer, 'session', 'write', session.Node)
-  return found
+  return found.Sessions === null ? found : { Index: found.Index, Sessions: found.Sessions.map(shown) }
 }
 
 function creation(txn: ReadTxn, args: SessionRequest, authorizer: Authorizer, env: Env): SessionRequest {
@@ -119,9 +119,16 @@ function checkTtl(text: string, min: Nanos): void {
 }
 
 function visible(found: Found<IndexedSessions>, authorizer: Authorizer): Found<IndexedSessions> {
-  if (authorizer.all || found.Sessions === null) return found
-  const Sessions = found.Sessions.filter((session) => authorizer.allowed('session', 'read', session.Node))
+  if (found.Sessions === null) return found
+  const Sessions = found.Sessions.filter((session) => authorizer.allowed('session', 'read', session.Node)).map(shown)
   return { Index: found.Index, Sessions }
+}
+
+/** Reading a session does not entitle to know its token. */
+function shown(session: Session): Session {
+  if (session.Creator === undefined) return session
+  const { Creator: _hidden, ...rest } = session
+  return rest
 }
 
 /** @throws ConsulError too-large */
