@@ -134,7 +134,7 @@ export interface PreparedQueryExecuteResponse extends QueryMeta {
   PeerName?: string
   /** Number of other datacenters that were tried. */
   Failovers: number
-  /** The query's own, for an agent that corrects an old result. The HTTP API does not show it. */
+  /** Those of the query that concern `Nodes`, for an agent that corrects an old result. The HTTP API does not show it. */
   IgnoreCheckIDs?: string[] | null
 }
 

@@ -8,6 +8,7 @@ import { goDurationError, parseGoDuration } from '../../../base/go/duration.ts'
 import { type Random, shuffle } from '../../../base/random.ts'
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import { isAuthenticated } from '../../../model/acl/acl.ts'
+import { maintenanceCheckId } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type {
   PreparedQuery,
@@ -274,7 +275,7 @@ function* search(
     Nodes: yield* inRandomOrder(selected, policy, rule, random),
     DNS,
     Failovers: 0,
-    ...(rule.ignoredChecks.size > 0 && { IgnoreCheckIDs: serviceQuery.IgnoreCheckIDs }),
+    ...(rule.ignoredChecks.size > 0 && { IgnoreCheckIDs: yield* shownAmong(rule.ignoredChecks, selected) }),
     ...(Peer ? { Datacenter: '', PeerName: Peer } : { Datacenter: datacenter }),
   }
   return {
@@ -286,6 +287,19 @@ function* search(
           }
         : undefined,
   }
+}
+
+/** The caller may be unable to read the query, so it learns only of the checks that it sees, and of maintenance. */
+function* shownAmong(checkIds: ReadonlySet<string>, instances: readonly CheckServiceNode[]): Slices<string[]> {
+  const shown = new Set<string>()
+  const slice = new SliceCounter()
+  for (const { Service, Checks } of instances) {
+    const ofMaintenance = ['', Service.ID].map(maintenanceCheckId)
+    for (const id of [...ofMaintenance, ...(Checks ?? []).map(({ CheckID }) => CheckID)])
+      if (checkIds.has(id)) shown.add(id)
+    if (slice.full()) yield
+  }
+  return [...shown].sort()
 }
 
 /** A query that excludes a tag selects by it too: `!replica` is another name for the primary. */
