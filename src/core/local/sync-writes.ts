@@ -22,6 +22,7 @@ import {
   type Task,
   write,
 } from './sync-calls.ts'
+import { Verdicts } from './verdicts.ts'
 import type { Planned } from './sync-plan.ts'
 import { registrationToken } from './tokens.ts'
 
@@ -111,7 +112,9 @@ export class SyncWrites {
     const { state, settings } = this.deps
     if (this.isAgentDenied || !settings.serversUpdateChecks?.()) return false
     const listed = state.listed.check(CheckID)
-    return listed === undefined ? state.listed.mayHaveUnknownChecks(ServiceID) : listed.ServiceID === ServiceID
+    if (listed !== undefined) return listed.ServiceID === ServiceID
+    // A row that the agent may not read can be healthy, and a check without a result knows no better.
+    return state.listed.mayHaveUnknownChecks(ServiceID) && new Verdicts(state).ofCheck(CheckID) !== 'unchecked'
   }
 
   /**
