@@ -1,7 +1,8 @@
 /**
  * The API gateway controller: binds routes and certificates to the listeners of API gateways. It derives every
  * `bound-api-gateway` entry and every status from the other config entries, and returns the writes that are missing.
- * The result depends on no earlier status, so one round of writes reaches the fixed point, which is also Consul's.
+ * The result depends on no earlier status, so one round of writes reaches the fixed point. That is also Consul's,
+ * except that a missing certificate does not unbind the gateway's other listeners.
  * Source: Consul's agent/consul/gateways/controller_gateways.go.
  */
 
@@ -52,8 +53,6 @@ type Read = <T>(query: (txn: ReadTxn) => T) => T
 /** A gateway, and what has been bound to it so far. */
 interface Binding {
   gateway: ApiGateway
-  /** False if any listener lacks a certificate. No route binds to such a gateway. */
-  accepted: boolean
   /** Whether it has an `http2` or `grpc` listener. */
   speaksHttp2: boolean
   listeners: ListenerBinding[]
@@ -119,9 +118,8 @@ function* bindCertificates(read: Read, gateway: ApiGateway): Slices<Binding> {
     const missingCertificate = references.findLast((each) => !exists(each))?.Name
     return { listener, certificates: references.filter(exists), missingCertificate, routes: new Set() }
   })
-  const accepted = listeners.every(({ missingCertificate }) => missingCertificate === undefined)
   const speaksHttp2 = listeners.some(({ listener }) => HTTP2_PROTOCOLS.includes(listener.Protocol))
-  return { gateway, accepted, speaksHttp2, listeners, services: new Map() }
+  return { gateway, speaksHttp2, listeners, services: new Map() }
 }
 
 /** As in Consul, the last service decides: a stricter rule would unbind routes that carry traffic under Consul. */
@@ -194,12 +192,13 @@ function matchListeners(
   for (const candidate of binding.listeners) {
     const { listener } = candidate
     if (section !== '' && section !== listener.Name) continue
-    if (!binding.accepted) return refuse(`${failed}: gateway has not been accepted`)
     if (!accepted) return refuse(`${failed}: route has not been accepted`)
     if (route.Kind === 'http-route' && routeHostnames(route, listener).length === 0)
       errors.push(`${failed}: listener ${listener.Name} is does not have any hostnames that match the route`)
-    else if (familyOf(listener.Protocol) === routeProtocol(route)) listeners.push(candidate)
-    else if (section !== '')
+    else if (familyOf(listener.Protocol) === routeProtocol(route)) {
+      if (lacksCertificates(candidate)) errors.push(`${failed}: no certificate of listener ${listener.Name} exists`)
+      else listeners.push(candidate)
+    } else if (section !== '')
       errors.push(`${failedByName}: listener ${listener.Name} is not a ${routeProtocol(route)} listener`)
   }
   return listeners.length + errors.length > 0
@@ -207,7 +206,12 @@ function matchListeners(
     : refuse(`${failedByName} with listener '${section}'`)
 }
 
-function* gatewayConditions({ gateway, accepted, listeners }: Binding): Slices<Condition[]> {
+/** No route may bind to such a listener: a Consul agent would have its gateway serve the route in plaintext. */
+const lacksCertificates = ({ certificates, missingCertificate }: ListenerBinding) =>
+  missingCertificate !== undefined && certificates.length === 0
+
+function* gatewayConditions({ gateway, listeners }: Binding): Slices<Condition[]> {
+  const accepted = listeners.every(({ missingCertificate }) => missingCertificate === undefined)
   const ofListeners = yield* mapInSteps(listeners, ({ listener, missingCertificate: missing, routes }) => {
     const reference = { Kind: gateway.Kind, Name: gateway.Name, SectionName: listener.Name }
     return [

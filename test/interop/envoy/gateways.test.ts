@@ -212,6 +212,38 @@ describe('gateways', { skip: NO_ENVOY }, () => {
       await reachesTls('web', Port, 'one.test', await certificate('one', 'both.test', 'one.test'))
       assert.equal(await listenerChanges(gateway.envoy), changes)
     })
+
+    test('a missing certificate closes only a listener that has no other', async () => {
+      const [plain, both, single] = [await freePort(), await freePort(), await freePort()]
+      const [kept, gone] = [await certificate('kept', 'kept.test'), await certificate('gone', 'gone.test')]
+      const secure = (Name: string, Port: number, ...names: string[]) => {
+        return { Name, Port, Protocol: 'http', TLS: { Certificates: names.map((Name) => ({ Name })) } }
+      }
+      await write(
+        { Name: 'plain', Port: plain, Protocol: 'http' },
+        secure('both', both, 'kept', 'gone'),
+        secure('single', single, 'gone'),
+      )
+      await route('http-route', 'all', '', { Rules: [{ Services: [{ Name: 'web' }] }] })
+      await mesh.reaches(plain, 'web')
+      await reachesTls('web', single, 'gone.test', gone)
+
+      const traffic = mesh.traffic(plain)
+      await mesh.deleteConfig('inline-certificate', 'gone')
+      await mesh.until('a closed port', () =>
+        http(single).then(
+          () => false,
+          ({ code }) => code === 'ECONNREFUSED',
+        ),
+      )
+      await mesh.until('the status', async () =>
+        JSON.stringify(await mesh.client.must('GET', '/v1/config/http-route/all')).includes('FailedToBind'),
+      )
+      await reachesTls('web', both, 'kept.test', kept)
+      await traffic.more(3, 'web')
+      assert.deepEqual((await traffic.stop()).failures, [])
+      await mesh.deleteConfig('http-route', 'all')
+    })
   })
 
   test('terminating: enforces intentions, originates TLS, and links and unlinks services under traffic', async (t) => {
