@@ -82,6 +82,8 @@ export interface FieldOptions<T> {
   readonly goType?: string
   /** The value that a scalar takes, instead of zero, when a service or check definition omits it. */
   readonly default?: unknown
+  /** The same for the JSON or HCL of a config entry. On the wire, an omitted value stays zero. */
+  readonly ifOmitted?: unknown
   /** The name in HCL, where it is not the snake case of the field name. */
   readonly alias?: string
   /**

@@ -202,7 +202,7 @@ export const GATEWAY_ENTRIES = {
             'Where they go. A rule without services is ignored.',
             {
               Name: 'Name of the service.',
-              Weight: 'Its share, relative to the other weights. [0 counts as 1](../gateways.md#weights) by default.',
+              Weight: 'Its share, relative to the other [weights](../gateways.md#weights); 1 by default.',
               Filters: ['Changes to the requests for this service.', FILTERS],
               ResponseFilters: RESPONSE_FILTERS,
               ...ROUTED_SERVICE,

@@ -108,7 +108,20 @@ test('invalid values and Enterprise fields are refused', () => {
   }
 })
 
-test('a weight of 0 is written as 1 without the setting, which migrate check names', () => {
+test('a weight of 0 is kept beside a positive one, and an omitted one is 1', () => {
+  const stored = (...weights: (number | undefined)[]) => {
+    const entry = decoded(rule({ Services: weights.map((Weight) => ({ Name: 'b', Weight })) }))
+    return configEntryJson(normalizedEntry(entry), -1)
+      .match(/(?<="Weight":)\d+/g)!
+      .map(Number)
+  }
+  assert.deepEqual(stored(100, 0), [100, 0])
+  assert.deepEqual(stored(100, undefined), [100, 1])
+  assert.deepEqual(stored(undefined, 0), [1, 0])
+  assert.deepEqual(stored(0, 0), [1, 1])
+})
+
+test('weights that are all 0 are written as 1 without the setting, which migrate check names', () => {
   const entry = decoded(rule({ Services: [0, -1].map((Weight) => ({ Name: 'b', Weight })) }))
   const weights = (keepsZeroWeights: boolean) =>
     configEntryJson(normalizedEntry(entry, { keepsZeroWeights }), -1).match(/(?<="Weight":)\d/g)
@@ -119,7 +132,8 @@ test('a weight of 0 is written as 1 without the setting, which migrate check nam
       ['0', '1'],
     ],
   )
-  assert.match(entryFindings([entry])[0]!.says, /^http-route a: .*proconsul\.keep_zero_route_weights/)
+  const zero = decoded(rule({ Services: [{ Name: 'b', Weight: 0 }] }))
+  assert.match(entryFindings([zero])[0]!.says, /^http-route a: .*proconsul\.keep_zero_route_weights/)
 })
 
 test("migrate check tells supported, unknown and unset fields apart in another Consul's JSON", () => {

@@ -3,7 +3,7 @@
  */
 import type { Consul } from '../../api/index.ts'
 import { CONFIG_KINDS, type ConfigEntry } from '../../model/config-entries/config-entry.ts'
-import { hasZeroWeight, routeServices } from '../../model/config-entries/gateway-routes.ts'
+import { hasOnlyZeroWeights, routeServices } from '../../model/config-entries/gateway-routes.ts'
 import { laterParts } from '../../model/config-entries/later-uses.ts'
 import { describeUnknownFields } from '../../model/config-entries/unknown-fields.ts'
 import { errorOfResponse } from '../response-error.ts'
@@ -41,8 +41,8 @@ export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
     ),
     ...about(
       'differs',
-      entries.filter(hasZeroWeight).map(({ Name }) => `http-route ${Name}`),
-      'a stored weight of 0 gets no traffic, but writing it again makes it 1 unless the servers set proconsul.keep_zero_route_weights = true',
+      entries.filter(hasOnlyZeroWeights).map(({ Name }) => `http-route ${Name}`),
+      'all weights of a rule are 0; writing it again makes them 1 unless the servers set proconsul.keep_zero_route_weights = true',
     ),
     ...about(
       'differs',

@@ -70,7 +70,7 @@ export interface Env {
    * (core/acl/envoy-overrides.ts).
    */
   envoyOverridesUnrestricted?: boolean
-  /** Whether a weight of 0 in an `http-route` is stored, instead of counting as omitted. */
+  /** Whether an `http-route` keeps weights that are all 0, instead of counting them as omitted. */
   keepsZeroWeights?: boolean
   /** Absent for the defaults. */
   limits?: RepetitionLimits

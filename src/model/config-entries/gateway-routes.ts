@@ -11,9 +11,10 @@ export function routeServices(route: GatewayRoute): string[] {
   return (services ?? []).map(({ Name }) => Name)
 }
 
-export function hasZeroWeight(entry: ConfigEntry): boolean {
+/** Whether all weights of one of its rules are 0, which a write turns into 1 by default. */
+export function hasOnlyZeroWeights(entry: ConfigEntry): boolean {
   if (entry.Kind !== 'http-route') return false
-  return (entry.Rules ?? []).some(({ Services }) => Services?.some(({ Weight }) => Weight === 0))
+  return (entry.Rules ?? []).some(({ Services }) => Services?.length && Services.every(({ Weight }) => Weight === 0))
 }
 
 /** The listener protocol that a route needs; `http` stands for `http2` and `grpc` too. */

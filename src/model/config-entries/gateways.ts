@@ -217,7 +217,14 @@ export const httpRoute = struct('HTTPRouteConfigEntry', {
           ),
         ),
         Services: always(
-          list(struct('HTTPService', { Name: always(string), Weight: always(integer), ...FILTERS, ...ROUTED_SERVICE })),
+          list(
+            struct('HTTPService', {
+              Name: always(string),
+              Weight: { ...always(integer), ifOmitted: 1 },
+              ...FILTERS,
+              ...ROUTED_SERVICE,
+            }),
+          ),
         ),
       }),
     ),

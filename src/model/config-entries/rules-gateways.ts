@@ -226,9 +226,15 @@ export function parentsError(parents: ResourceReference[] | null): string | unde
 type Rule = NonNullable<HttpRoute['Rules']>[number]
 type Match = NonNullable<Rule['Matches']>[number]
 
-/** @param keepsZeroWeights otherwise a weight of 0 is taken as omitted, which is how the Go client sends that */
+/**
+ * The Go client sends 0 for an omitted weight, so a 0 is kept only in a rule that has a positive weight too.
+ * @param keepsZeroWeights keeps it in every rule
+ */
 export function normalizedHttpRoute(entry: HttpRoute, keepsZeroWeights: boolean): HttpRoute {
-  const weight = (given: number) => (given === 0 && keepsZeroWeights ? 0 : Math.max(1, given))
+  function weighted(services: NonNullable<Rule['Services']>) {
+    const keepsZero = keepsZeroWeights || services.some(({ Weight }) => Weight > 0)
+    return services.map((each) => ({ ...each, Weight: each.Weight === 0 && keepsZero ? 0 : Math.max(1, each.Weight) }))
+  }
   const match = (each: Match): Match => ({
     ...each,
     Method: each.Method.toUpperCase(),
@@ -237,7 +243,7 @@ export function normalizedHttpRoute(entry: HttpRoute, keepsZeroWeights: boolean)
   const rule = (each: Rule): Rule => ({
     ...each,
     Matches: each.Matches?.map(match) ?? null,
-    Services: each.Services?.map((service) => ({ ...service, Weight: weight(service.Weight) })) ?? null,
+    Services: each.Services ? weighted(each.Services) : null,
   })
   return { ...entry, Parents: withParentKinds(entry.Parents), Rules: entry.Rules?.map(rule) ?? null }
 }

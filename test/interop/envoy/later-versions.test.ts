@@ -69,10 +69,9 @@ describe('features of later versions', { skip: NO_ENVOY }, () => {
       'listener-certificate': await selfSigned({ names: ['listener.test'] }),
       'route-certificate': await selfSigned({ names: ['route.test'] }),
     }
-    const serverSettings = { proconsul: { keep_zero_route_weights: true } }
     // The ACLs deny by default.
     const settings = { default_intention_policy: 'allow' }
-    mesh = await startMesh({ settings, serverSettings })
+    mesh = await startMesh({ settings })
     sds = await startSdsServer(external)
     Port = await freePort()
     const Config = { envoy_extra_static_clusters_json: sds.clusterJson, envoy_server_header_name: 'edge' }

@@ -152,11 +152,11 @@ function RouteView({ datacenter, gateway, reference: { Kind, Name }, route }: Ro
 /** Weights are relative, so they are shown as shares. */
 function Destinations(props: { datacenter: string; services: readonly { Name: string; Weight?: number }[] }) {
   const { datacenter, services } = props
-  const total = services.reduce((sum, { Weight }) => sum + (Weight || 1), 0)
+  const total = services.reduce((sum, { Weight }) => sum + (Weight ?? 1), 0) || 1
   return services.map(({ Name, Weight }, at) => (
     <span key={at}>
       <a href={serviceLink(datacenter, Name)}>{Name}</a>
-      {services.length > 1 && <span class="quiet"> {Number((((Weight || 1) * 100) / total).toFixed(1))}%</span>}
+      {services.length > 1 && <span class="quiet"> {Number((((Weight ?? 1) * 100) / total).toFixed(1))}%</span>}
     </span>
   ))
 }

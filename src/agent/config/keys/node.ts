@@ -130,6 +130,6 @@ export const NODE_KEYS = [
   ),
   boolean(
     'proconsul.keep_zero_route_weights',
-    'On servers: an `http-route` keeps a `Weight` of 0, which gets no traffic, instead of turning it into 1.',
+    'On servers: a rule of an `http-route` whose weights are all 0 keeps them, instead of dividing its traffic equally.',
   ),
 ]

@@ -76,15 +76,7 @@ export function rowOf<Row>(kind: DefinitionKind, raw: Fields, findings: Findings
   if (!decoders.has(table))
     decoders.set(table, weakOf(table, kind === 'config' ? {} : { Policies: links, Config: asGiven }))
   const row = decoders.get(table)!(raw, '', findings)
-  return (
-    kind === 'config' ? normalizedEntry(row as ConfigEntry, { keepsZeroWeights: spellsZeroWeight(raw) }) : row
-  ) as Row
-}
-
-/** Whether a weight of 0 is written out. One that is left out means 1. */
-function spellsZeroWeight(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false
-  return Object.entries(value).some(([name, each]) => (/^weight$/i.test(name) && each === 0) || spellsZeroWeight(each))
+  return (kind === 'config' ? normalizedEntry(row as ConfigEntry, { keepsZeroWeights: true }) : row) as Row
 }
 
 /** @throws Error with the reason, for unknown fields and wrong types */

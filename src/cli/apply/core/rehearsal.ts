@@ -14,7 +14,7 @@ import { memoryRows } from '../../../core/store/engine/memory.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import { makeStore, type Store } from '../../../core/store/store.ts'
 import { emptyNameRules, emptyNameText, unknownRuleWords } from '../../../model/acl/rule-words.ts'
-import { hasZeroWeight } from '../../../model/config-entries/gateway-routes.ts'
+import { hasOnlyZeroWeights } from '../../../model/config-entries/gateway-routes.ts'
 import type { Method } from '../../../model/rpc.ts'
 import { rowOf } from './definitions.ts'
 import type { Manifest } from './desired.ts'
@@ -94,8 +94,8 @@ export function definitionWarnings({ after }: Change): string[] {
       warnings.push(`${quoteGo(word)} is unknown in the rules, and has no effect`)
     for (const rule of emptyNameRules(String(after.fields.Rules ?? ''))) warnings.push(emptyNameText(rule))
   }
-  if (after.kind === 'config' && hasZeroWeight(rowOf(after.kind, after.fields))) {
-    warnings.push('a weight of 0 is stored as 1, unless the servers have proconsul.keep_zero_route_weights')
+  if (after.kind === 'config' && hasOnlyZeroWeights(rowOf(after.kind, after.fields))) {
+    warnings.push('weights that are all 0 are stored as 1, unless the servers have proconsul.keep_zero_route_weights')
   }
   return warnings.map((warning) => `${after.source?.file}: ${warning}`)
 }

@@ -14,7 +14,7 @@ import {
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
 import { withHashInSteps } from '../../../model/config-entries/content-hash.ts'
-import { hasZeroWeight } from '../../../model/config-entries/gateway-routes.ts'
+import { hasOnlyZeroWeights } from '../../../model/config-entries/gateway-routes.ts'
 import {
   entryErrorInSteps,
   entryWarnings,
@@ -179,7 +179,7 @@ function* proposeEntry(
   if (hasLongerList(args.Entry, ENTRY_LIST_MAX))
     throw refused(`A list in a config entry is limited to ${ENTRY_LIST_MAX} elements`)
   const normalized = normalizedEntry(args.Entry, env)
-  const unsupported = hasZeroWeight(normalized) ? env.featureRefusal?.(versionUse([1, 22]), authorizer) : undefined
+  const unsupported = hasOnlyZeroWeights(normalized) ? env.featureRefusal?.(versionUse([1, 22]), authorizer) : undefined
   if (unsupported !== undefined) throw refused(unsupported)
   limitEntryNames(normalized)
   yield

@@ -53,6 +53,7 @@ export function weakOf<F extends Field>(
  */
 function memberOf(field: Field): Weak<unknown> {
   const read = anyWeakOf(field)
+  if (field.ifOmitted !== undefined) return (value, at, found) => read(value ?? field.ifOmitted, at, found)
   if (field.since === undefined) return read
   return (value, at, found) => {
     const isZero = isZeroValue(value)
