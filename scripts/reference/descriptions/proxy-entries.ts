@@ -21,7 +21,7 @@ export const PASSIVE_HEALTH_CHECK = [
       'Consecutive 502, 503 and 504 responses after which an instance is ejected; 5 by default.',
     EnforcingConsecutiveGatewayFailure: 'Chance that it is ejected for those, in percent; 0 by default.',
     MaxEjectionPercent:
-      'Share of the instances that may be ejected, in percent; 10 by default, and 100 for an upstream in a peer.',
+      'Share of the instances that may be ejected, in percent; 10 by default, and 99 for an upstream in a peer.',
     BaseEjectionTime: 'Duration of an ejection, which is multiplied by the number of ejections; `30s` by default.',
   }),
 ] as const

@@ -227,8 +227,9 @@ function peerTraffic(reader: CatalogReader, destination: Destination): Traffic {
     name: route.name,
     connect_timeout: durationMs(settings.connectTimeoutMs || CONNECT_TIMEOUT_MS),
     ...circuitBreakers(settings.limits),
-    // The health of the peer's gateways says nothing about the instances behind them, so all may be ejected.
-    outlier_detection: { max_ejection_percent: 100, ...outlierDetection(settings.passiveHealthCheck) },
+    // The health of the peer's gateways says nothing about the instances behind them, so all but the last may be
+    // ejected. Such an upstream has no failover target.
+    outlier_detection: { max_ejection_percent: 99, ...outlierDetection(settings.passiveHealthCheck) },
     ...protocolOptions(route.protocol),
   }
   const statPrefix = `upstream_peered.${service}.default.${peer}`

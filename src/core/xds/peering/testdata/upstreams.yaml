@@ -14,7 +14,7 @@ clusters:
   - name: api.default.east.external.east.consul
     connect_timeout: 5s
     outlier_detection:
-      max_ejection_percent: 100
+      max_ejection_percent: 99
     typed_extension_protocol_options:
       envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
         "@type": envoy.extensions.upstreams.http.v3.HttpProtocolOptions
@@ -52,7 +52,7 @@ clusters:
   - name: down.default.east.external.east.consul
     connect_timeout: 5s
     outlier_detection:
-      max_ejection_percent: 100
+      max_ejection_percent: 99
     type: EDS
     eds_cluster_config:
       eds_config:
@@ -118,7 +118,7 @@ clusters:
   - name: named.default.east.external.east.consul
     connect_timeout: 5s
     outlier_detection:
-      max_ejection_percent: 100
+      max_ejection_percent: 99
     type: LOGICAL_DNS
     dns_lookup_family: V4_PREFERRED
     load_assignment:

@@ -66,7 +66,7 @@ clusters:
   - name: imported.default.other.external
     connect_timeout: 5s
     outlier_detection:
-      max_ejection_percent: 100
+      max_ejection_percent: 99
     type: STATIC
 endpoints:
   - cluster_name: direct.default.dc2.internal.TD
