@@ -63,12 +63,9 @@ const PARENTS = ['The gateways to which the route attaches.', REFERENCE] as cons
 
 const FILTERS = section('Route filters', {
   Headers: ['Changes to the headers of requests.', HEADER_CHANGES],
-  URLRewrite: [
-    'Rewrites the path.',
-    { Path: 'Replaces the matched prefix. That of a service is ignored if its rule has several services.' },
-  ],
+  URLRewrite: ['Rewrites the path.', { Path: 'Replaces the matched prefix.' }],
   RetryFilter: [
-    'Retries of failed requests. That of a service is ignored if its rule has several services.',
+    'Retries of failed requests.',
     {
       NumRetries: 'Maximum number of retries.',
       RetryOn: 'Conditions for a retry, as in a `service-router`.',
@@ -77,7 +74,7 @@ const FILTERS = section('Route filters', {
     },
   ],
   TimeoutFilter: [
-    'Timeouts. Those of a service are ignored if its rule has several services.',
+    'Timeouts.',
     {
       RequestTimeout: 'For the whole request, with its retries; `15s` by default.',
       IdleTimeout: 'For a request without activity.',

@@ -136,6 +136,13 @@ test('weights that are all 0 are written as 1 without the setting, which migrate
   assert.match(entryFindings([zero])[0]!.says, /^http-route a: .*proconsul\.keep_zero_route_weights/)
 })
 
+test("migrate check names a service's URLRewrite that Consul ignores", () => {
+  const rewriting = { Name: 'b', Weight: 1, Filters: { URLRewrite: { Path: '/b' } } }
+  const findings = (...Services: object[]) => entryFindings([decoded(rule({ Services }))])
+  assert.deepEqual(findings(rewriting), [])
+  assert.match(findings(rewriting, { Name: 'c' })[0]!.says, /^http-route a: .*URLRewrite/)
+})
+
 test("migrate check tells supported, unknown and unset fields apart in another Consul's JSON", () => {
   const Filters = { RetryFilter: { NumRetries: 1 }, JWT: null, ExtAuthz: { Enabled: false }, Mirror: 'b' }
   const findings = entryFindings([

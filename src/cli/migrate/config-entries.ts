@@ -46,6 +46,11 @@ export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
     ),
     ...about(
       'differs',
+      entries.filter(rewritesInSplit).map(({ Name }) => `http-route ${Name}`),
+      'Consul ignores the URLRewrite of a service whose rule has several services, and Proconsul applies it; remove it if the service expects the original path',
+    ),
+    ...about(
+      'differs',
       routed.filter((service) => routers.has(service)).map((service) => `service-router ${service}`),
       'Consul 2.0 and later may apply it behind API gateways; Proconsul does only with "consul operator feature set api-gateway-upstream-routing enabled"',
     ),
@@ -54,4 +59,10 @@ export function entryFindings(entries: readonly ConfigEntry[]): Found[] {
 
 function about(standing: Found['standing'], subjects: readonly string[], says: string): Found[] {
   return subjects.length === 0 ? [] : [{ standing, says: `${[...new Set(subjects)].join(', ')}: ${says}` }]
+}
+
+function rewritesInSplit(entry: ConfigEntry): boolean {
+  if (entry.Kind !== 'http-route') return false
+  const splits = (entry.Rules ?? []).flatMap(({ Services }) => (Services && Services.length > 1 ? Services : []))
+  return splits.some(({ Filters }) => Filters?.URLRewrite)
 }

@@ -193,6 +193,30 @@ describe('gateways', { skip: NO_ENVOY }, () => {
       assert.equal(await listenerChanges(gateway.envoy), changes)
     })
 
+    test('each service of a split gets its own rewrite, and its share', async () => {
+      const Port = await freePort()
+      await write({ Name: 'split', Port, Protocol: 'http' })
+      const rewrite = (Path: string) => ({ URLRewrite: { Path } })
+      const Services = [
+        { Name: 'web', Weight: 1, Filters: rewrite('/') },
+        { Name: 'api', Weight: 1, Filters: rewrite('/own') },
+        { Name: 'api', Weight: 2 },
+      ]
+      const Matches = [{ Path: { Match: 'prefix', Value: '/v1' } }]
+      await route('http-route', 'split', 'split', { Rules: [{ Matches, Filters: rewrite('/rule'), Services }] })
+      for (const name of ['web', 'api']) await mesh.reaches(Port, name, { path: '/v1/a' })
+      const counts: Record<string, number> = {}
+      for (let i = 0; i < 200; i++) {
+        const { echo } = await http(Port, { path: '/v1/a' })
+        const key = `${echo?.name} ${echo?.path}`
+        counts[key] = (counts[key] ?? 0) + 1
+      }
+      assert.deepEqual(Object.keys(counts).sort(), ['api /own/a', 'api /rule/a', 'web /a'])
+      // Five standard deviations.
+      assert.ok(Math.abs(counts['api /rule/a']! - 100) <= 36, JSON.stringify(counts))
+      await mesh.deleteConfig('http-route', 'split')
+    })
+
     test('selects inline certificates by SNI, and replaces one without draining', async () => {
       const Port = await freePort()
       const [one, two] = [

@@ -1,5 +1,6 @@
 /** Converts the `http-route` entries on a port of an API gateway to virtual hosts. */
 
+import { deepEqual } from '../../../base/data/deep-equal.ts'
 import type { Slices } from '../../../base/slices.ts'
 import type { HeaderModifiers, UpstreamLimits } from '../../../model/config-entries/common.ts'
 import type { HttpRoute } from '../../../model/config-entries/config-entry.ts'
@@ -47,6 +48,25 @@ export interface RouteContext {
 interface RankedRoute {
   source: RuleMatch
   route: Route
+}
+
+/** A service of a rule, and where its discovery chain leads. */
+interface Target {
+  service: RuleService
+  action: RouteAction
+}
+
+/** A service's part of a rule's traffic. */
+interface Share {
+  action: RouteAction
+  clusters: WeightedCluster[]
+  filters: RouteAction
+}
+
+/** A route without the rule's match and headers. */
+interface Choice {
+  when?: Pick<RouteMatch, 'runtime_fraction'>
+  route: RouteAction
 }
 
 const ROUTING_GATE = 'api-gateway-upstream-routing'
@@ -180,14 +200,7 @@ function ruleRoutes({ gateway, defaults }: RouteContext, rule: Rule, warn: Warn)
     .flat()
   if (targets.length === 0) return refusing
 
-  if (isSplit) {
-    for (const filter of ['URLRewrite', 'RetryFilter', 'TimeoutFilter'] as const) {
-      if (services.some(({ Filters }) => Filters[filter]))
-        warn(`ignoring the ${filter} of a service: with several services, only that of the rule applies`)
-    }
-    const route = { ...splitAction(targets, warn), ...filterAction([rule], warn) }
-    return (match) => withoutDoubleSlash({ match, route, ...headerChanges([rule], warn) })
-  }
+  if (isSplit) return splitRoutes(rule, targets, warn)
   const { service, chain, action } = targets[0]!
   const filters = filterAction([rule, service], warn)
   const headers = headerChanges([rule, service], warn)
@@ -213,25 +226,53 @@ function filterAction(levels: readonly Filtered[], warn: Warn): RouteAction {
 }
 
 /** Splits by the services' weights, and each share again by that service's splitter. */
-function splitAction(targets: readonly { service: RuleService; action: RouteAction }[], warn: Warn): RouteAction {
+function splitRoutes(rule: Rule, targets: readonly Target[], warn: Warn): (match: RouteMatch) => Route[] {
   const total = targets.reduce((sum, { service }) => sum + Math.max(service.Weight, 1), 0)
-  const clusters = targets.flatMap(({ service, action }) => {
+  const shares = targets.map(({ service, action }): Share => {
     const share = Math.max(service.Weight, 1) / total
     const headers = headerChanges([service], warn)
     const splits = action.weighted_clusters?.clusters ?? [{ name: action.cluster ?? '', weight: WEIGHT_TOTAL }]
-    return splits.map(
-      (split): WeightedCluster => ({
-        ...split,
-        weight: split.weight ? Math.max(Math.round(split.weight * share), 1) : 0,
-        ...concatMutations(split, headers),
-      }),
-    )
+    const clusters = splits.map((split) => ({
+      ...split,
+      weight: split.weight ? Math.max(Math.round(split.weight * share), 1) : 0,
+      ...concatMutations(split, headers),
+    }))
+    return { action, clusters, filters: filterAction([rule, service], warn) }
   })
+  const headers = headerChanges([rule], warn)
+  const { filters } = shares[0]!
+  const choices: Choice[] = shares.every((each) => deepEqual(each.filters, filters))
+    ? [{ route: { ...splitAction(shares), ...filters } }]
+    : fractions(shares)
+  return (match) =>
+    choices.flatMap(({ when, route }) => withoutDoubleSlash({ match: { ...match, ...when }, route, ...headers }))
+}
+
+/**
+ * Rewrites, retries and timeouts belong to a route, so shares that differ in them need a route each. Envoy draws one
+ * random number per request: the fractions are therefore cumulative, and a route must not split by that number again.
+ */
+function fractions(shares: readonly Share[]): Choice[] {
+  const parts = shares.flatMap((share) =>
+    share.clusters.flatMap((cluster) => (cluster.weight ? [{ share, cluster }] : [])),
+  )
+  const total = parts.reduce((sum, { cluster }) => sum + cluster.weight!, 0)
+  let covered = 0
+  return parts.map(({ share, cluster }): Choice => {
+    covered += cluster.weight!
+    const route = { ...splitAction([{ ...share, clusters: [cluster] }]), ...share.filters }
+    if (covered === total) return { route }
+    const numerator = Math.round((covered / total) * 1_000_000)
+    return { when: { runtime_fraction: { default_value: { numerator, denominator: 'MILLION' } } }, route }
+  })
+}
+
+function splitAction(shares: readonly Share[]): RouteAction {
   // A route has one timeout and one hash policy: the timeout applies if all agree, and the first policy wins.
-  const [timeout, ...others] = new Set(targets.map(({ action }) => action.timeout))
-  const hashing = targets.find(({ action }) => action.hash_policy)?.action.hash_policy ?? []
+  const [timeout, ...others] = new Set(shares.map(({ action }) => action.timeout))
+  const hashing = shares.find(({ action }) => action.hash_policy)?.action.hash_policy ?? []
   return {
-    weighted_clusters: { clusters },
+    weighted_clusters: { clusters: shares.flatMap(({ clusters }) => clusters) },
     ...(timeout !== undefined && others.length === 0 && { timeout }),
     ...listField('hash_policy', hashing),
   }
