@@ -35,6 +35,7 @@ import type { IdentifiedWrites } from './dispatch/writes/identified-writes.ts'
 import { LargeWriteWindows } from './dispatch/writes/large-writes.ts'
 import type { Bootstrap } from './enrollment/auto-config/bootstrap.ts'
 import type { Enrollment } from './enrollment/open.ts'
+import { type DefaultIntention, followDefaultIntention } from './mesh/default-intention.ts'
 import type { GrpcPorts } from './mesh/grpc/ports.ts'
 import { type LeafCerts, makeLeafCerts } from './mesh/leaf-certs.ts'
 import type { ClusterSize } from './mesh/xds/capacity.ts'
@@ -239,7 +240,8 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     await (role.leaveCluster?.(leaveGossip) ?? leaveGossip())
   }
 
-  const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave })
+  const defaultIntention = followDefaultIntention(config.acl, pools)
+  const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave, defaultIntention })
   const lockWatches = disposables.adopt(new LockWatches(host, role.caller, carryOver), stop)
   const backend = makeBackend(agent, role, { self, cache, leafCerts, lockWatches, stopping: stopping.signal })
   let { xdsUpdatesPerSecond } = config
@@ -247,9 +249,8 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     xdsUpdatesPerSecond = fresh.xdsUpdatesPerSecond
   })
   const updatesPerSecond = () => xdsUpdatesPerSecond
-  // As in Consul, Envoy enforces the default policy even while ACLs are disabled.
-  const defaultAllow = (config.acl.intentionPolicy ?? config.acl.defaultPolicy) === 'allow'
-  agent.grpc.add(xdsMethods({ host, backend, resolveToken, defaultAllow, updatesPerSecond, clusterSize }))
+  const watchDefaultAllow = defaultIntention.watch
+  agent.grpc.add(xdsMethods({ host, backend, resolveToken, watchDefaultAllow, updatesPerSecond, clusterSize }))
   const rejectRequests = () => {
     cache.stop()
     stopping.abort()
@@ -348,6 +349,7 @@ function makeBackend(
 interface SelfSources extends Pick<Common, 'local' | 'cache' | 'leave'> {
   events: ReturnType<typeof makeUserEvents>
   leafExpiry: ReturnType<typeof trackLeafExpiry>
+  defaultIntention: DefaultIntention
 }
 
 /** The operations behind `/v1/agent`: those of the components, and the agent's description of itself. */
@@ -382,6 +384,7 @@ function makeSelf(agent: NodeDeps, role: Role, components: SelfSources): Self {
     dev: config.dev,
     domain: config.dns.domain,
     altDomain: config.dns.altDomain,
+    intentionPolicy: components.defaultIntention.policy,
     describe: () => describeSelf(info()),
     stats: () => infoSections(info()),
     top: (query) => agentTop({ host, nodeName, callers, resolveToken }, query),

@@ -24,6 +24,8 @@ export interface FeatureInfo {
 export const FEATURE_TAG = 'proconsul_ft'
 /** The Serf tag of a server with `proconsul.agentless.leases`. */
 export const LEASES_TAG = 'proconsul_leases'
+/** The Serf tag of a server whose `default_intention_policy` is `deny`. */
+export const DENIES_TAG = 'proconsul_deny'
 /** A server's `primary_datacenter`, if its configuration sets one. */
 export const PRIMARY_TAG = 'proconsul_primary'
 /** Raise it with the first release that adds a feature below. */

@@ -95,6 +95,8 @@ export interface Self {
   domain: string
   /** The alternative DNS domain in the same form, or "". */
   altDomain?: string
+  /** The `default_intention_policy` in effect, if any. */
+  intentionPolicy?(): 'allow' | 'deny' | undefined
   /** `GET /v1/agent/self`, as JSON-ready objects: Config, DebugConfig, Coord, Member, Stats, Meta. */
   describe(): Record<string, unknown>
   members(pool: 'lan' | 'wan'): Member[]

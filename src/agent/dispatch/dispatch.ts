@@ -7,6 +7,7 @@
 import type { Log } from '../../base/logging/log.ts'
 import { requirePermission } from '../../core/acl/denied.ts'
 import { requestUse } from '../../core/methods/feature-uses.ts'
+import type { IntentionSettings } from '../../core/methods/mesh/intention-policy.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import { Admission, type AdmissionLimits } from '../../host/admission.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -50,7 +51,7 @@ export interface DispatchDeps extends LocalWritesDeps {
   config: Pick<
     RuntimeConfig,
     'datacenter' | 'primaryDatacenter' | 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'
-  > & { acl: Pick<RuntimeConfig['acl'], 'enabled' | 'intentionPolicy'> }
+  > & { acl: IntentionSettings }
   methods: MethodTable
   /** Connections to the other servers of this datacenter. */
   pool: Pick<Pool, 'call' | 'evict'>

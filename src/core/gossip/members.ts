@@ -5,7 +5,7 @@
 
 import type { Member } from '../../model/cluster/member.ts'
 import { RELEASE_TAG } from '../../model/cluster/release.ts'
-import { FEATURE_LEVEL, FEATURE_TAG, LEASES_TAG, PRIMARY_TAG } from '../../model/features.ts'
+import { DENIES_TAG, FEATURE_LEVEL, FEATURE_TAG, LEASES_TAG, PRIMARY_TAG } from '../../model/features.ts'
 import { LOG_LEVEL, LOG_TAG } from './log-format.ts'
 import type { SerfMember } from './roster.ts'
 
@@ -29,6 +29,8 @@ export interface MemberIdentity {
   speaksTls?: boolean
   /** Whether it holds leases when it leads. */
   hasLeases?: boolean
+  /** Whether its `default_intention_policy` is `deny`. */
+  deniesByDefault?: boolean
   /** The `primary_datacenter` of its configuration, if any. */
   configuredPrimary?: string
   ports: { server: number; serfLan: number; serfWan: number; grpc?: number; grpcTls?: number }
@@ -60,6 +62,7 @@ const VERSIONS = { ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 
 export function lanMember(self: MemberIdentity, build: string): Member {
   const tags = self.server ? serverTags(self, build) : clientTags(self, build)
   if (self.server && self.ports.serfWan > 0) tags.wan_join_port = String(self.ports.serfWan)
+  if (self.server && self.deniesByDefault) tags[DENIES_TAG] = '1'
   if (self.server && self.configuredPrimary) tags[PRIMARY_TAG] = self.configuredPrimary
   return {
     Name: self.nodeName,

@@ -44,6 +44,13 @@ test('default_intention_policy denies without ACLs', async () => {
   await assert.rejects(startTestAgent({ config: { default_intention_policy: 'Deny' } }), /must be "allow" or "deny"/)
 })
 
+test('without ACLs, intention check follows the default policy that proxies enforce', async (t) => {
+  const other = await startTestAgent({ config: { acl: { enabled: false, default_policy: 'deny' } } })
+  t.after(() => other.stop())
+  const response = await fetch(`${other.http}/v1/connect/intentions/check?source=web&destination=db`)
+  assert.deepEqual(await response.json(), { Allowed: false })
+})
+
 test('a list of file-system-certificate blocks until one is written', async () => {
   const path = '/v1/config/file-system-certificate'
   const { value, index } = await request('GET', path)

@@ -227,3 +227,20 @@ describe('intentions', { skip: NO_ENVOY }, () => {
     })
   }
 })
+
+test("a client agent follows its servers' default deny, without a restart", { skip: NO_ENVOY }, async (t) => {
+  const mesh = await startMesh({ settings: { acl: { default_policy: 'allow' } } })
+  t.after(() => mesh.stop())
+  const [, web] = await Promise.all([mesh.service('db', { app: 'tcp' }), mesh.service('web', { upstreams: ['db'] })])
+  await mesh.reachesTcp(web.upstream('db'), 'db')
+
+  await mesh.servers[0]!.restart(undefined, { settings: { default_intention_policy: 'deny' } })
+  await mesh.until('the refusal', async () => (await tcp(web.upstream('db')).catch(() => 'refused')) === 'refused')
+  const caller = { Target: 'db', ClientCertURI: 'spiffe://any.consul/ns/default/dc/dc1/svc/web' }
+  assert.deepEqual(await mesh.client.must('POST', '/v1/agent/connect/authorize', caller), {
+    Authorized: false,
+    Reason: 'Default intention policy',
+  })
+  await mesh.allow('web', 'db')
+  await mesh.reachesTcp(web.upstream('db'), 'db')
+})

@@ -55,7 +55,7 @@ export const ACL_KEYS = [
   string('acl.default_policy', 'Policy for requests that no rule matches: `allow` or `deny`.', { default: 'allow' }),
   string(
     'default_intention_policy',
-    'Decides the mesh connections that no intention matches: `allow` or `deny`. Set it on all agents.',
+    'Decides the mesh connections that no intention matches: `allow` or `deny`. An agent without it follows a `deny` of its servers.',
     { defaultText: '`acl.default_policy`' },
   ),
   duration('acl.disabled_ttl', 'Interval at which old clients rechecked whether the servers had ACLs enabled.', {

@@ -8,7 +8,7 @@ import { startActivity } from '../../../base/metrics/activity.ts'
 import { firstSlice } from '../../../base/slices.ts'
 import type { Index } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
-import { withIntentionPolicy } from '../../../core/methods/mesh/intention-policy.ts'
+import { type IntentionSettings, withIntentionPolicy } from '../../../core/methods/mesh/intention-policy.ts'
 import { PendingWork } from '../../../core/methods/pending-work.ts'
 import type { Failover } from '../../../core/methods/table.ts'
 import {
@@ -43,7 +43,7 @@ const WAIT_JITTER_STEPS = 64
 export interface LocalReadsDeps extends Pick<QueryContext, 'lockDelayed' | 'datacenters'> {
   host: Host
   config: Pick<RuntimeConfig, 'datacenter' | 'defaultQueryTime' | 'maxQueryTime'> & {
-    acl?: Pick<RuntimeConfig['acl'], 'intentionPolicy'>
+    acl?: IntentionSettings
   }
   store: Store
   /** The index of the latest restore, if `store` is a copy and so cannot tell. */
@@ -104,7 +104,7 @@ export class LocalReads {
   }
 
   #withPolicy<A>(method: Method, args: A): A {
-    return withIntentionPolicy(method, args, this.#deps.config.acl?.intentionPolicy)
+    return withIntentionPolicy(method, args, this.#deps.config.acl)
   }
 
   /**

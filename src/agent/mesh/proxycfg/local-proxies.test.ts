@@ -29,6 +29,10 @@ test('a proxy is not configured until its central configuration is merged', asyn
     backend: { self, call: read, leaf: read, stopping: new Cancellation() },
     resolveToken: () => UNRESTRICTED,
     ipv6: false,
+    watchDefaultAllow(publish: (allows: boolean) => void) {
+      publish(false)
+      return () => {}
+    },
     log: silentLog,
   } as unknown as ProxyConfigsDeps)
   const registrations: unknown[] = []

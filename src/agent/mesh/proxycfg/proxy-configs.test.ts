@@ -67,7 +67,10 @@ async function watch(t: TestContext, service: NodeService, hasCa = true, tokens 
     backend,
     resolveToken: (rules: string) => (rules === '' ? state.token : staticToken(tokenWith(rules))),
     ipv6: false,
-    defaultAllow: false,
+    watchDefaultAllow(publish: (allows: boolean) => void) {
+      publish(false)
+      return () => {}
+    },
     log: silentLog,
   } as unknown as ProxyConfigsDeps)
   let latest: ResourceSet | undefined

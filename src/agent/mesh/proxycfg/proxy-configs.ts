@@ -31,7 +31,7 @@ export interface ProxyConfigsDeps {
   /** Whether the host supports IPv6. */
   ipv6: boolean
   /** Whether connections that no intention matches are allowed. It never depends on a token or `acl.down_policy`. */
-  defaultAllow: boolean
+  watchDefaultAllow: Source<boolean>['start']
   log: Log
 }
 
@@ -45,7 +45,7 @@ interface Generated {
 const UNKNOWN_TOKEN = 'unknown token'
 
 export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
-  const { host, backend, resolveToken, ipv6, defaultAllow, log } = deps
+  const { host, backend, resolveToken, ipv6, log } = deps
   const { self } = backend
   const { datacenter, domain, altDomain = '', advertiseAddress } = self
   const contain = containment(host, log)
@@ -58,6 +58,7 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
     const proxies = self.services().filter(({ service }) => service.Kind !== '')
     return new Map(proxies.map((each) => [each.service.ID, each]))
   })
+  const defaultAllow: Source<boolean> = { key: 'default intention', start: deps.watchDefaultAllow }
   let count = 0
 
   function findRegistration({
@@ -101,7 +102,7 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
           advertiseAddress,
           ipv6,
           envoyVersion: request.envoyVersion,
-          defaultAllow,
+          defaultAllow: graph.get(defaultAllow),
           isFallback,
         }
         const reads: Recording = []
@@ -113,7 +114,10 @@ export function makeProxyConfigs(deps: ProxyConfigsDeps): ProxyConfigs {
             readers.cell(
               key,
               scope,
-              (live) => replay(live, reads, (each) => makePlan(readers, each, scope, input)),
+              (live) => {
+                const current = { ...input, defaultAllow: graph.get(defaultAllow) }
+                return replay(live, reads, (each) => makePlan(readers, each, scope, current))
+              },
               fields,
             ),
           )

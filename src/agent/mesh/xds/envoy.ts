@@ -5,6 +5,7 @@
 import type { Host } from '../../../host/host.ts'
 import type { Backend } from '../../../serve/backend.ts'
 import type { ResolveToken } from '../../acl/resolved-token.ts'
+import type { DefaultIntention } from '../default-intention.ts'
 import { makeProxyConfigs } from '../proxycfg/proxy-configs.ts'
 import { withAdmission } from './admission.ts'
 import { type ClusterSize, StreamLimiter } from './capacity.ts'
@@ -16,8 +17,7 @@ export interface XdsDeps {
   host: Host
   backend: Backend
   resolveToken: ResolveToken
-  /** Whether connections that no intention matches are allowed. */
-  defaultAllow: boolean
+  watchDefaultAllow: DefaultIntention['watch']
   /** The current `xds.update_max_per_second`. */
   updatesPerSecond(): number
   /** Only on servers, which also serve catalog proxies. */
@@ -28,14 +28,21 @@ export function startXds({
   host,
   backend,
   resolveToken,
-  defaultAllow,
+  watchDefaultAllow,
   updatesPerSecond,
   clusterSize,
 }: XdsDeps): XdsServer {
   const { self } = backend
   const log = host.log.named('envoy')
   const ipv6 = host.interfaces().some(({ family }) => family === 6)
-  const configs = makeProxyConfigs({ host, backend, resolveToken, ipv6, defaultAllow, log: host.log.named('proxycfg') })
+  const configs = makeProxyConfigs({
+    host,
+    backend,
+    resolveToken,
+    ipv6,
+    watchDefaultAllow,
+    log: host.log.named('proxycfg'),
+  })
   return makeXdsServer({
     host,
     log,

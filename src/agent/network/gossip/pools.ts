@@ -112,6 +112,7 @@ export async function openPools(
     acls: config.acl.enabled,
     speaksTls: config.tls.internalRpc.advertised,
     hasLeases: config.agentless.leases,
+    deniesByDefault: config.acl.intentionPolicy === 'deny',
     ports: { ...config.ports, serfWan },
   })
   const wanSelf = wanMember(identity(config.ports.serfWan), CONSUL_API_VERSION)

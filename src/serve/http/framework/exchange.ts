@@ -61,7 +61,7 @@ export interface HttpContext<B extends RpcBackend = Backend> {
   /** Network coordinates are enabled (the opposite of disable_coordinates). */
   coordinates: boolean
   /** ACL settings. The default policy applies where a token has no matching rule. */
-  acl: { enabled: boolean; defaultPolicy: string; intentionPolicy?: string; envoyOverridesUnrestricted?: boolean }
+  acl: { enabled: boolean; defaultPolicy: string; envoyOverridesUnrestricted?: boolean }
   /** The profiling endpoints are available even without ACLs (enable_debug). */
   debug: boolean
   /** Whether the web UI is served. `metrics` and `relay` are the configuration and HTTP client of its metrics proxy. */

@@ -163,14 +163,16 @@ function decidingIntention(
   return wildcard?.Action === 'allow' ? undefined : wildcard
 }
 
-const allowsByDefault = ({ acl }: Exchange['context']) => (acl.intentionPolicy ?? acl.defaultPolicy) !== 'deny'
+const intentionPolicy = ({ backend }: Exchange['context']) => backend.self.intentionPolicy?.()
+const allowsByDefault = (context: Exchange['context']) =>
+  (intentionPolicy(context) ?? context.acl.defaultPolicy) !== 'deny'
 
 function responseFor(exchange: Exchange, match: Intention | undefined): HttpResponse {
   if (match === undefined) {
     return authorizeResponse(
       exchange,
       allowsByDefault(exchange.context),
-      exchange.context.acl.intentionPolicy ? 'Default intention policy' : 'Default behavior configured by ACLs',
+      intentionPolicy(exchange.context) ? 'Default intention policy' : 'Default behavior configured by ACLs',
     )
   }
   const isL7 = (match.Permissions ?? []).length > 0
