@@ -67,7 +67,7 @@ const FILTERS = section('Route filters', {
   RetryFilter: [
     'Retries of failed requests.',
     {
-      NumRetries: 'Maximum number of retries.',
+      NumRetries: 'Maximum number of retries. Without any of the `RetryOn` fields, it applies to failed connections.',
       RetryOn: 'Conditions for a retry, as in a `service-router`.',
       RetryOnStatusCodes: 'Response statuses that cause a retry.',
       RetryOnConnectFailure: 'Retries if the connection fails.',

@@ -219,7 +219,8 @@ const ROUTE_DESTINATION = section('Route destination', {
   RequestTimeout:
     "Timeout of the whole request, including retries; the resolver's by default, otherwise `15s`. Negative for none.",
   IdleTimeout: 'Time for which a request may be idle. Negative for no limit.',
-  NumRetries: 'Maximum number of retries; 1 by default. Has no effect without one of the `RetryOn` fields.',
+  NumRetries:
+    'Maximum number of retries; 1 by default. Without any of the `RetryOn` fields, it applies to failed connections.',
   RetryOnConnectFailure: 'Retries if no connection can be made.',
   RetryOnStatusCodes: 'Retries on these HTTP statuses.',
   RetryOn:

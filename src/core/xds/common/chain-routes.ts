@@ -180,6 +180,8 @@ export function retries({ NumRetries, RetryOn, RetryOnStatusCodes, RetryOnConnec
   const conditions = new Set(RetryOn)
   if (RetryOnConnectFailure) conditions.add('connect-failure')
   if (codes.length > 0) conditions.add('retriable-status-codes')
+  // Envoy retries nothing without a condition. This one is safe for every method: the request was not sent.
+  if (NumRetries > 0 && conditions.size === 0) conditions.add('connect-failure')
   const retry_policy = {
     ...(conditions.size > 0 && { retry_on: [...conditions].join(',') }),
     ...(NumRetries > 0 && { num_retries: NumRetries }),

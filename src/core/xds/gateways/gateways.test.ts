@@ -188,6 +188,22 @@ suite('API gateway', () => {
     )
   })
 
+  test('NumRetries alone retries failed connections, also for the services of a split', async () => {
+    const Services = ['web', 'api'].map((Name) => ({ Name, Filters: { RetryFilter: { NumRetries: 2 } } }))
+    const { routes } = await generate(
+      [{ Name: 'one', Port: 80, Protocol: 'http' }],
+      [
+        protocol('web', 'http'),
+        protocol('api', 'http'),
+        { Kind: 'http-route', Name: 'main', Parents: to('one'), Rules: [{ Services }] },
+      ],
+    )
+    assert.deepEqual(
+      routes[0]?.virtual_hosts?.[0]?.routes?.map(({ route }) => route?.retry_policy),
+      [{ retry_on: 'connect-failure', num_retries: 2 }],
+    )
+  })
+
   test('a route with a certificate of its own is never served in plaintext', async () => {
     const TLS = { SDS: { ClusterName: 'sds', CertResource: 'own' } }
     const http = (Name: string, service: object) => {
