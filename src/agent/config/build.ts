@@ -34,7 +34,7 @@ import { gatherSettings } from './input/sources.ts'
 import { KEYS } from './keys.ts'
 import { type AddressReader, type Interface, makeAddressReader } from './network/addresses.ts'
 import { clusterAddresses } from './network/cluster-addresses.ts'
-import { buildPortRanges, buildPorts } from './network/ports.ts'
+import { buildPortRanges, buildPorts, optionalGrpcPorts } from './network/ports.ts'
 import { UNREAD_DURATIONS } from './rules.ts'
 import type { RequestLimits, RuntimeConfig } from './runtime.ts'
 import { type Validation, validateConfig } from './validate.ts'
@@ -135,6 +135,7 @@ function buildConfig(
     ...buildHistory({ settings, read, disk: sources.disk, server, dev, problems, warnings }),
     ...cluster,
     ports,
+    optionalGrpcPorts: optionalGrpcPorts(read, ports, dev || Boolean(read.string('proconsul.enrollment.directory'))),
     ...buildListeners(read, reader, clientAddrs),
     dns,
     gossip: buildGossip(gossipReader(settings, read, reader), cluster.bindAddr, dev),

@@ -256,6 +256,8 @@ export interface RuntimeConfig extends Definitions, HistorySettings {
   clientAddrs: string[]
   /** Bind addresses of each listener; default to `clientAddrs`. */
   addresses: { http: string[]; https: string[]; dns: string[]; grpc: string[]; grpcTls: string[] }
+  /** The gRPC ports without which the agent starts if it cannot bind them. */
+  optionalGrpcPorts: ('grpc' | 'grpcTls')[]
   ports: Ports
   grpcKeepalive: { intervalMs: Millis; timeoutMs: Millis }
   /** Zero or less means no limit. */

@@ -38,20 +38,27 @@ async function callOnce(...target: Parameters<typeof grpcApi>): Promise<void> {
   await api.call('features').finally(api.close)
 }
 
-test("a port that is taken, or needed by the agent's own listener, is a warning and is not advertised", async (t) => {
+test("a chosen port that is taken, or needed by the agent's own listener, fails the start", async (t) => {
   const other = createServer().listen(0, '127.0.0.1')
   await once(other, 'listening')
   t.after(() => other.close())
   const { http } = await freePorts()
+  const taken = (other.address() as AddressInfo).port
+  await assert.rejects(start(t, { ports: { http, grpc: http } }), /set ports\.grpc to .*another listener of this agent/)
+  await assert.rejects(start(t, { ports: { grpc_tls: taken } }), /set ports\.grpc_tls to .*address already in use/)
+})
+
+test('a default port that cannot be bound is a warning and is not advertised', async (t) => {
+  const missing = `unix://${join(folder, 'missing', 'grpc.sock')}`
   const { self, logged } = await start(t, {
-    ports: { http, grpc: http, grpc_tls: (other.address() as AddressInfo).port },
+    ports: { grpc: 8502, grpc_tls: 8503 },
+    addresses: { grpc: missing, grpc_tls: `${missing}s` },
   })
   assert.deepEqual(
     [self.xDS, self.Member.Tags.grpc_port, self.Member.Tags.grpc_tls_port],
     [undefined, undefined, undefined],
   )
-  const warnings = logged.filter((line) => line.startsWith('gRPC port disabled'))
-  assert.match(warnings.join('\n'), /another listener of this agent.*\n.*address already in use/)
+  assert.equal(logged.filter((line) => line.startsWith('gRPC port disabled')).length, 2)
 })
 
 test('TLS verifies clients, and a reload replaces the certificate', async (t) => {

@@ -22,6 +22,19 @@ export function buildPortRanges(read: Reader, problems: string[]): Record<'proxy
 /** The default gRPC TLS port of servers. */
 const GRPC_TLS = 8503
 
+/** The gRPC port of dev mode and of enrolled client agents. */
+const GRPC = 8502
+
+/**
+ * The gRPC ports that the operator has not chosen: the defaults, and what enrollment writes. Several agents on one
+ * machine share those, so an agent runs without one that it cannot bind.
+ */
+export function optionalGrpcPorts(read: Reader, ports: Ports, isDevOrEnrolled: boolean): ('grpc' | 'grpcTls')[] {
+  const standard = { grpc: GRPC, grpcTls: GRPC_TLS }
+  if (isDevOrEnrolled) return (['grpc', 'grpcTls'] as const).filter((key) => ports[key] === standard[key])
+  return read.isSet('ports.grpc_tls') ? [] : ['grpcTls']
+}
+
 /** @throws ConfigError if a required port is disabled */
 export function buildPorts(read: Reader, server: boolean, problems: string[]): Ports {
   const port = (name: string) => {

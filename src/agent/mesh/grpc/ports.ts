@@ -1,7 +1,7 @@
 /**
  * The public gRPC ports, `ports.grpc` and `ports.grpc_tls`. They are bound before the agent joins gossip, because
- * servers advertise them, and served once it has started. A port that cannot be bound is logged and stays disabled:
- * several agents on one machine share the defaults.
+ * servers advertise them, and served once it has started. A port that cannot be bound fails the start, unless it is a
+ * default, which several agents on one machine share: that is logged and stays disabled.
  *
  * On the TLS port of a server, a client that asks for the peering name (SNI) needs no certificate, and may call only
  * the peering stream's service. Such connections have a gRPC server of their own, so that peers cannot use up the
@@ -213,8 +213,10 @@ async function listen(
     }
   } catch (error) {
     await Promise.all(listeners.map((listener) => listener.close()))
-    const message = `gRPC port disabled: failed to listen; free the port, or set ports.${name} to another or to -1`
-    host.log.warn(message, { port: configured, error: messageOf(error) })
+    const problem = `failed to listen; free the port, or set ports.${name} to another or to -1`
+    if (!config.optionalGrpcPorts.includes(key))
+      throw new Error(`gRPC port ${configured}: ${problem}: ${messageOf(error)}`, { cause: error })
+    host.log.warn(`gRPC port disabled: ${problem}`, { port: configured, error: messageOf(error) })
     return -1
   }
   for (const listener of listeners) {
