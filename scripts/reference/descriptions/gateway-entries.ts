@@ -145,7 +145,7 @@ export const GATEWAY_ENTRIES = {
           KeyFile: 'File with its private key.',
           DisableAutoHostRewrite:
             "Keeps the request's `Host` header, instead of setting it to the instance's hostname.",
-          SNI: "The server name to send, which the service's certificate must have. Without it, any certificate of the CA is accepted.",
+          SNI: "The server name to send, which the service's certificate must have. See [terminating gateways](../gateways.md#terminating-gateways).",
         },
       ],
     },

@@ -39,7 +39,7 @@ export const PERMISSIONS = [
 const LEGACY = 'Set by the servers on an intention that was created with an ID.'
 
 const REMOTE_KEYS = section('Remote key set', {
-  URI: "URL of the key set. The server's certificate is verified only with `TrustedCA`.",
+  URI: 'URL of the key set.',
   RequestTimeoutMs: 'Timeout of a fetch; 5000 by default.',
   CacheDuration: 'Time for which Envoy caches the keys.',
   UseSNI: 'Sends the host name as SNI. Proconsul always does.',
@@ -59,7 +59,7 @@ const REMOTE_KEYS = section('Remote key set', {
         '`STRICT_DNS` (default for a name), `LOGICAL_DNS`, or for an IP address `STATIC` (default). With `EDS` or `ORIGINAL_DST`, the provider accepts no JWT.',
       ConnectTimeout: 'Timeout for connecting; `5s` by default.',
       TLSCertificates: [
-        "What verifies the server's certificate: exactly one of the two fields. Without it, any certificate is accepted.",
+        "What verifies the server's certificate: exactly one of the two fields. See [JWTs](../envoy.md#jwts).",
         section('Key server CA', {
           TrustedCA: [
             'CA certificates, from exactly one source.',

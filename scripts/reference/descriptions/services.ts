@@ -115,7 +115,8 @@ const SERVICE_SETTINGS: Descriptions = {
     'Weights in SRV records and in the load balancing of Envoy.',
     {
       Passing: 'Weight while all checks pass; 1 by default.',
-      Warning: 'Weight while a check warns; 1 by default, but 0 in a request that sets only `Passing`.',
+      Warning:
+        'Weight while a check warns; 1 by default, but 0 in a request that sets only `Passing`, since clients of Consul may rely on that to drain an instance.',
     },
   ],
   EnableTagOverride: "Keeps tags that were changed in the catalog, instead of restoring the agent's.",
