@@ -86,6 +86,22 @@ for (const kinds of KINDS) {
       )
       await mesh.gateway('api', { rules: 'mesh = "read"' })
       await mesh.reaches(Port, 'api')
+      if (kinds.serverKind !== 'ours') return
+
+      // Consul's agent gets what its own leader never stores: bindings beside a missing certificate, and a weight of 0.
+      const TLS = { Certificates: [{ Name: 'missing' }] }
+      const secure = { Name: 'secure', Port: await freePort(), Protocol: 'http', TLS }
+      const Services = [
+        { Name: 'web', Weight: 1 },
+        { Name: 'api', Weight: 0 },
+      ]
+      await mesh.config(
+        { ...gateway, Listeners: [{ Name: 'http', Port, Protocol: 'http' }, secure] },
+        { Kind: 'http-route', Name: 'all', Parents: [gateway], Rules: [{ Services }] },
+      )
+      await mesh.reaches(Port, 'web')
+      for (let i = 0; i < 20; i++) assert.equal((await http(Port)).echo?.name, 'web')
+      await assert.rejects(http(secure.Port), { code: 'ECONNREFUSED' })
     })
 
     test('mesh gateways lead to the other datacenter', async () => {

@@ -164,16 +164,16 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     )
   })
 
-  test("failed requests do not eject the peer's only gateway", async (t) => {
-    if (!isOurs(kinds.west)) return
-    api.app.onRequest = ({ path }) => (path === '/broken' ? 500 : 200)
-    t.after(() => delete api.app.onRequest)
-    for (let i = 0; i < 8; i++) assert.equal(await status(web, '/broken'), 500)
-    const detected = /^cluster\.api\..*\.ejections_detected_consecutive_5xx$/
-    await web.envoy.until('the outlier', async () => (await web.envoy.stat(detected)) > 0)
-    assert.equal(await web.envoy.stat(/^cluster\.api\..*\.ejections_enforced_total$/), 0)
-    assert.equal(await status(web, '/'), 200)
-  })
+  if (isOurs(kinds.west))
+    test("failed requests do not eject the peer's only gateway", async (t) => {
+      api.app.onRequest = ({ path }) => (path === '/broken' ? 500 : 200)
+      t.after(() => delete api.app.onRequest)
+      for (let i = 0; i < 8; i++) assert.equal(await status(web, '/broken'), 500)
+      const detected = /^cluster\.api\..*\.ejections_detected_consecutive_5xx$/
+      await web.envoy.until('the outlier', async () => (await web.envoy.stat(detected)) > 0)
+      assert.equal(await web.envoy.stat(/^cluster\.api\..*\.ejections_enforced_total$/), 0)
+      assert.equal(await status(web, '/'), 200)
+    })
 
   test("the servers' stream enters through the acceptor's gateway, and the dialer's gateway leads there", async () => {
     const servername = `server.dc1.peering.${await trustDomainOf(east)}`
