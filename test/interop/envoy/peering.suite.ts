@@ -27,7 +27,7 @@ const XFCC = 'x-forwarded-client-cert'
 const EXPORTS = ['api', 'db', 'alias', 'legacy', 'rpc', 'inline']
 const PEERING_READ = 'peering = "read"'
 
-/** The failures while a test waits for a route would otherwise eject the peer's gateway for 30 s. */
+/** With Consul's agents, the failures while a test waits for a route would otherwise eject the peer's gateway for 30 s. */
 const NO_EJECTION = { passive_health_check: { enforcing_consecutive_5xx: 0 } }
 
 const imported = (DestinationName: string, Mode: string) => ({
@@ -108,7 +108,7 @@ export function peeredMeshTests(kinds: PeeredKinds): void {
     )
     await west.config(throughGateways)
     const upstreams = [
-      imported('api', 'remote'),
+      { ...imported('api', 'remote'), ...(isOurs(kinds.west) && { Config: {} }) },
       imported('db', 'local'),
       imported('alias', 'remote'),
       imported('legacy', 'remote'),
