@@ -96,6 +96,8 @@ async function checkListeners(config: RuntimeConfig, host: Host, held: readonly 
     [[gossip.wan.bindAddr], server ? ports.serfWan : -1, true],
     [[config.bindAddr], server ? ports.server : -1],
   ]
+  for (const key of ['grpc', 'grpcTls'] as const)
+    if (!config.optionalGrpcPorts.includes(key)) wanted.push([addresses[key], ports[key]])
   for (const [hosts, port, hasUdp] of wanted) {
     for (const address of port < 0 ? [] : withoutCovered(hosts)) {
       const path = socketPath(address)
@@ -119,9 +121,10 @@ async function checkListeners(config: RuntimeConfig, host: Host, held: readonly 
   await checkGrpcListeners(config, held)
 }
 
-/** An agent starts without a gRPC port that it cannot bind, so only the loss of one that it serves is a failure. */
-async function checkGrpcListeners({ addresses, ports }: RuntimeConfig, held: readonly KeptListener[]): Promise<void> {
-  for (const key of ['grpc', 'grpcTls'] as const) {
+/** An agent starts without a default gRPC port that it cannot bind, so only the loss of one that it serves fails. */
+async function checkGrpcListeners(config: RuntimeConfig, held: readonly KeptListener[]): Promise<void> {
+  const { addresses, ports } = config
+  for (const key of config.optionalGrpcPorts) {
     const port = ports[key]
     if (!held.some(({ bound }) => bound.port === port)) continue
     const hosts = withoutCovered(addresses[key]).filter((address) => socketPath(address) === undefined)

@@ -23,6 +23,7 @@ test('the agent keeps running if the installed version could not start', OPTIONS
     [{ no_such_key: 1 }, /no_such_key/],
     [{ node_name: 'b' }, /node_name would change from a to b/],
     [{ ports: { http: (taken.address() as AddressInfo).port } }, /address already in use/],
+    [{ ports: { grpc: (taken.address() as AddressInfo).port } }, /address already in use/],
     [{ addresses: { dns: '192.0.2.1' } }, /cannot assign requested address/],
     [{ tls: { https: { cert_file: '/missing.pem' } } }, /missing\.pem/],
     [{ checks: [{ name: 'a', args: ['true'], interval: '1s' }] }, /Scripts are disabled/],
