@@ -124,7 +124,8 @@ for (const kinds of KINDS) {
 
     if (kinds.clientKind === 'ours') return
     test('replacing the client agent under traffic loses no request', async () => {
-      const listening = { Name: 'listening', ServiceID: 'api-sidecar-proxy', TCP: '127.0.0.1:1', Interval: '1000h' }
+      const TCP = `127.0.0.1:${(await mesh.app('checked')).port}`
+      const listening = { Name: 'listening', ServiceID: 'api-sidecar-proxy', TCP, Interval: '1000h' }
       await mesh.client.must('PUT', '/v1/agent/check/register', { ...listening, Status: 'passing' })
       const traffic = mesh.traffic(web.upstream('api'))
       await traffic.more()
