@@ -10,6 +10,7 @@ import {
   planJoin,
   planLeave,
   promotions,
+  regainsVote,
   type ServerIdentity,
   serverOf,
 } from './autopilot.ts'
@@ -89,6 +90,16 @@ test('a second server in bootstrap mode is not added', () => {
   const { changes, error } = planJoin(both[1]!, both, [peer(1)], 'id1')
   assert.deepEqual(changes, [])
   assert.match(error ?? '', /bootstrap mode/)
+})
+
+test('a removed voter regains its vote at once only with its log and a working disk, and if the quorum stays', () => {
+  const stats = { LastContact: 'never', LastTerm: 3, LastIndex: 800 }
+  const two = [peer(1), peer(2), peer(4, 'nonvoter')]
+  assert.equal(regainsVote(two, stats), true)
+  assert.equal(regainsVote(voters, stats), false)
+  assert.equal(regainsVote([peer(1)], stats), false)
+  for (const unfit of [undefined, { ...stats, LastIndex: 0 }, { ...stats, DiskError: 'full' }])
+    assert.equal(regainsVote(two, unfit), false)
 })
 
 test('a server that left is removed, unless it is the leader', () => {

@@ -135,6 +135,18 @@ export function planJoin(
   return { changes }
 }
 
+/**
+ * Whether a voter that autopilot has removed gets its vote back as it is added, without the stabilization time. It looks
+ * ready as soon as it knows the leader, so a rolling update then stops the next server, and of two voters none may stop.
+ * One more than an even number of voters leaves the quorum as it is, so the cluster does not depend on it any sooner.
+ * @param stats undefined if it did not respond
+ */
+export function regainsVote(peers: readonly Peer[], stats: ServerStats | undefined): boolean {
+  const voters = peers.filter(({ suffrage }) => suffrage === 'voter').length
+  // Scripts that replace a disk take the vote as the sign that the server has the state again.
+  return voters % 2 === 0 && stats !== undefined && stats.LastIndex > 0 && !stats.DiskError
+}
+
 /** Returns the Raft changes for a server that left or was reaped. The leader never removes itself here. */
 export function planLeave(server: ServerIdentity, peers: readonly Peer[], selfId: string): PeerChange[] {
   if (server.id === selfId) return []

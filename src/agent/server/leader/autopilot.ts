@@ -18,6 +18,7 @@ import {
   planJoin,
   planLeave,
   promotions,
+  regainsVote,
   type ServerIdentity,
   serverOf,
 } from '../../../core/leader/autopilot.ts'
@@ -204,11 +205,20 @@ export class Autopilot implements Duty {
         const { changes, error } = planJoin(server, servers, this.#peers(), this.#deps.nodeId)
         if (error !== undefined) this.#log.error(error)
         if (changes.length > 0 && (await this.#followsStranger(member, server))) return
-        await this.#applyChanges(changes, 'adding server to the cluster', server.name)
+        for (const change of changes)
+          await this.#applyChanges([await this.#withFormerVote(change)], 'adding server to the cluster', server.name)
         // The new server may replace a dead one.
         if (changes.length > 0) await this.#prune()
       }
     })
+  }
+
+  /** Turns the addition of a missing server into that of a voter, if `regainsVote` allows it. */
+  async #withFormerVote(change: PeerChange): Promise<PeerChange> {
+    if (change.kind !== 'add-nonvoter' || !this.missing.list().some(({ ID }) => ID === change.id)) return change
+    const stats = await this.#statsOf(change.id, change.address)
+    const regains = regainsVote(this.#peers(), stats instanceof ConsulError ? undefined : stats)
+    return regains ? { ...change, kind: 'add-voter' } : change
   }
 
   /** Whether a server without a cluster ID has the leader of another cluster. The next reconciliation asks again. */
