@@ -103,6 +103,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     streams,
     keyExpiry,
     registering: agentless.registering,
+    isProbed: agentless.isProbed,
     validateExtension,
   })
   const { dispatch } = rpc

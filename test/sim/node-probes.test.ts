@@ -113,6 +113,19 @@ test('the key goes when its node is deregistered, or no longer asks for pings', 
   assert.deepEqual([failedAt(removed), failedAt(unmarked), model.status().Probes.Total], [undefined, undefined, 0])
 })
 
+test('the check goes when its node no longer asks for pings, unless someone else has written it', () => {
+  const { model, add, register, statusOf, exists } = start()
+  const nodes = [add('dead', DEAD), add('alive', { isGone: true }), add('taken', DEAD)]
+  model.run(10_000)
+  assert.deepEqual(nodes.map(statusOf), ['critical', 'passing', 'critical'])
+  const unmarked = { NodeMeta: { 'external-node': 'true' }, SkipNodeUpdate: false }
+  const Check = aCheck({ Node: 'taken', CheckID: 'externalNodeHealth', Status: 'warning' })
+  for (const { name } of nodes) register({ ...unmarked, Node: name, Address: name, ...(name === 'taken' && { Check }) })
+  model.run(5_000)
+  assert.deepEqual(nodes.map(statusOf), [undefined, undefined, 'warning'])
+  assert.ok(nodes.every(exists))
+})
+
 test('a new address is pinged at once, a deleted check returns, and a node with an agent is left alone', () => {
   const { model, add, register, statusOf } = start()
   const [node, agent] = [add('a'), add('agent', DEAD)]

@@ -58,6 +58,8 @@ export interface RequestOptions {
   body?: string | Uint8Array
   headers?: Record<string, string>
   tooLarge?: boolean
+  /** The client's address. */
+  from?: string
   onGone?: (run: () => void) => void
 }
 
@@ -199,7 +201,7 @@ export function aRequest(method: string, url: string, overrides: RequestOptions 
     header: (name) => headers.get(name),
     body: bytes,
     tooLarge: overrides.tooLarge ?? false,
-    remote: { host: '127.0.0.1', port: 40000 },
+    remote: { host: overrides.from ?? '127.0.0.1', port: 40000 },
     onAbort: overrides.onGone ?? (() => {}),
   }
 }

@@ -48,6 +48,7 @@ interface DispatchingServer extends Pick<DispatchDeps, 'writeQueues'> {
   streams: { view: StreamLookup }
   keyExpiry: { env: Env['expiry'] }
   registering: Env['registering'] & {}
+  isProbed: Env['isProbed'] & {}
   validateExtension: Env['validateExtension'] & {}
 }
 
@@ -136,7 +137,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: DispatchingSer
 /** Builds the environment of write methods: everything that they need besides the state. */
 function environment(
   { config, host }: OpenDispatchDeps,
-  { raft, pools, forwarding, features, keyExpiry, registering, validateExtension }: DispatchingServer,
+  { raft, pools, forwarding, features, keyExpiry, registering, isProbed, validateExtension }: DispatchingServer,
   validators: Validators,
 ): Env {
   return {
@@ -149,6 +150,7 @@ function environment(
     tryOut: (commands) => raft.store.tryOut(commands),
     expiry: keyExpiry.env,
     registering,
+    isProbed,
     wiping: () => raft.copies.beforeWipe(),
     datacenter: config.datacenter,
     node: config.nodeName,

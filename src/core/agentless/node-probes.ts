@@ -14,7 +14,8 @@ import { marshalTime, unmarshalTime } from '../../model/time-binary.ts'
 import { NO_TXN_OP, type TxnOp } from '../../model/txn.ts'
 import { CoordinateClient, distanceSeconds, isCoordinate } from '../gossip/coordinate.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
-import { kvKey, nodeKey, nodePrefix } from '../store/engine/tables.ts'
+import { checkKey, kvKey, nodeKey, nodePrefix } from '../store/engine/tables.ts'
+import { monitorKind } from './definition.ts'
 import type { Change, MonitorTime, NodeProbe } from './messages.ts'
 
 const CHECK_NAME = 'External Node Status'
@@ -80,7 +81,16 @@ export function nodeOperations(txn: ReadTxn, check: HealthCheck, probe: NodeProb
     ? [{ ...NO_TXN_OP, KV: { Verb: 'delete-cas', DirEnt: entry(null, stored.ModifyIndex) } }]
     : []
   const node = txn.get('nodes', nodeKey(check.Node))
-  if (change.kind === 'forget' || node === undefined) return clear
+  if (node === undefined) return clear
+  if (change.kind === 'forget') {
+    const last = txn.get('checks', checkKey(check.Node, NODE_PROBE_CHECK))
+    // Nothing would ever change its status again. A check that someone else has written since is theirs.
+    const isResult = last?.Name === CHECK_NAME && monitorKind(last.Definition) === undefined
+    const isOwn = isResult && (last.Output === check.Output || last.Output === ALIVE || last.Output === UNREACHABLE)
+    return isOwn && !asksForProbe(node)
+      ? [{ ...NO_TXN_OP, Check: { Verb: 'delete-cas', Check: last } }, ...clear]
+      : clear
+  }
   if (change.kind === 'deregister') {
     return [
       { ...NO_TXN_OP, Check: { Verb: 'delete-cas', Check: check } },

@@ -42,6 +42,8 @@ export interface Env {
   }
   /** Reports a proposed registration, which restarts the timers of these checks even if it changes no row. */
   registering?(checks: readonly HealthCheck[]): void
+  /** Whether a checker runs the external check with this row key. */
+  isProbed?(key: string): boolean
   /** Reports that a command is about to delete all keys, while the state still has them. */
   wiping?(): void
   /** The server's own datacenter and node name. */

@@ -140,6 +140,23 @@ test("the servers run every kind of network check, without the agent's certifica
   assert.deepEqual([...presentedCertificates], [undefined])
 })
 
+test('a registration without a status keeps the result of an unchanged check that a checker runs', async () => {
+  const probe = { TCP: targets.http, Interval: '1s' }
+  const checks = { same: probe, changed: probe }
+  await register('again', 'db', checks)
+  await hasStatus('again', 'passing')
+  await register('again', 'db', { manual: {} }, 'passing')
+  const same = async () => (await checksOf('again')).find(({ Name }) => Name === 'same')!
+  const before = await same()
+  await register('again', 'db', { ...checks, changed: { TCP: targets.forbidden }, manual: {} }, '')
+  assert.deepEqual(await same(), before)
+  const statuses = (await checksOf('again')).map(({ Name, Status }) => `${Name} ${Status}`)
+  assert.deepEqual(statuses, ['changed critical', 'manual critical', 'same passing'])
+  await register('again', 'db', { same: probe }, 'warning')
+  assert.notEqual((await same()).ModifyIndex, before.ModifyIndex)
+  await api(client).catalog.deregister({ Node: 'again' })
+})
+
 test('a target outside the networks is refused, also after a redirect, and a script is never run', async () => {
   const marker = join(cluster.folder, 'ran')
   await register('script', 'db', { script: { ScriptArgs: ['touch', marker], Interval: '1s' } })

@@ -17,6 +17,7 @@ type Server = Omit<MonitoringServer & AgentlessServer, 'leader'>
 export interface Agentless extends ServerFeature<keyof AgentlessHandlers> {
   immediateHandlers: ImmediateHandlers
   registering: RunningMonitor['registering']
+  isProbed(key: string): boolean
   /** Call before the duty starts or a handler runs. */
   attach(leader: RunningLeader): void
 }
@@ -63,6 +64,7 @@ export async function openAgentless(
     },
     immediateHandlers: withLeases?.renewals ?? {},
     registering: (checks) => monitor?.registering(checks),
+    isProbed: (key) => monitor?.tenure()?.probes?.get(key)?.isCovered === true,
     attach(running) {
       leader = running
     },

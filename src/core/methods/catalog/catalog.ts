@@ -48,6 +48,7 @@ import { wantedTags } from './health.ts'
 import { withPeerReads } from './imported.ts'
 import { mergedIndex, mergedServiceNodes, mergedServices } from './merge-central.ts'
 import { sortByDistance } from './near.ts'
+import { withProbedStatus } from './probed-status.ts'
 import { limitCheck, limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
 import { serviceList } from './service-list.ts'
 import { updateCheck } from './update-check.ts'
@@ -60,7 +61,7 @@ export const catalogMethods = withPeerReads({
   'Catalog.Register': {
     kind: 'write',
     propose(txn, args, authorizer, env) {
-      const body = registration(txn, args, authorizer, env.datacenter)
+      const body = withProbedStatus(txn, registration(txn, args, authorizer, env.datacenter), env)
       vetRegistration(txn, authorizer, body)
       limitRepetition(txn, body, env)
       if (body.Service && !env.envoyOverridesUnrestricted)

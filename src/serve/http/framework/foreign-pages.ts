@@ -13,7 +13,7 @@ import { hostName, isOwnHost, type OwnHosts } from './own-hosts.ts'
 
 /** The usual `Host` of a client, which needs no further look. */
 const USUAL_HOST = /^(?:127\.0\.0\.1|localhost)(?::\d+)?$/
-const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/
+export const LOOPBACK = /^(?:(?:::ffff:)?127\.|::1$)/
 /** PowerShell and several libraries also start with `Mozilla/5.0`, but name no engine. */
 const BROWSER_ENGINE = /\b(?:AppleWebKit|Gecko|Trident)\//
 const PROXY_HEADERS = ['x-forwarded-for', 'x-real-ip', 'forwarded', 'via']

@@ -139,6 +139,19 @@ suite('the agent endpoints', () => {
     assert.equal((await api.request('PUT', '/v1/agent/service/deregister/web?if-node=X')).status, 200)
   })
 
+  test("with a shared node, enable the server's own maintenance only for its machine", async () => {
+    const [shared, ordinary] = [makeTestHttpApi({ sharedNode: 'agentless' }), makeTestHttpApi()]
+    const maintain = (api: typeof shared, enable: boolean, from: string) =>
+      api.request('PUT', `/v1/agent/maintenance?enable=${enable}`, { from })
+    const refusal = await maintain(shared, true, '192.0.2.7')
+    assert.equal(refusal.status, 400)
+    assert.match(refusal.text, /consul maint -service=ID/)
+    for (const from of ['127.0.0.1', '::ffff:127.0.0.1', '::1', ''])
+      assert.equal((await maintain(shared, true, from)).status, 200)
+    assert.equal((await maintain(shared, false, '192.0.2.7')).status, 200)
+    assert.equal((await maintain(ordinary, true, '192.0.2.7')).status, 200)
+  })
+
   test('stream the log from the requested level until the client disconnects', async () => {
     const api = makeTestHttpApi()
     const onLeave: (() => void)[] = []

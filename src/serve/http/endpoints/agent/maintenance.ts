@@ -13,6 +13,7 @@ import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/
 import { ConsulError, isAclError } from '../../../../model/errors.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
+import { LOOPBACK } from '../../framework/foreign-pages.ts'
 import { token } from '../../framework/options.ts'
 import { authorizer, unknownService, vetServiceUpdate } from '../../framework/permit.ts'
 import { refuseOtherNode } from './if-node.ts'
@@ -52,7 +53,19 @@ export async function nodeMaintenance(exchange: Exchange): Promise<HttpResponse>
   if (SERVICE_PARAMS.some((name) => exchange.params.has(name)))
     throw new HttpError(400, 'This request is for the whole node: for a service, use /v1/agent/service/maintenance/ID')
   authorizeCheckIds(await authorizer(exchange), exchange.backend.self, [NODE_MAINTENANCE])
+  if (enable && exchange.context.sharedNode !== undefined && !isFromOwnMachine(exchange))
+    throw new HttpError(400, NOT_THE_CALLERS_NODE)
   return maintain(exchange, '', enable)
+}
+
+const NOT_THE_CALLERS_NODE =
+  'This agent is a server with proconsul.agentless.agent_api, so its maintenance mode would take out none of your ' +
+  'services: use "consul maint -service=ID". For the server itself, send this request from its own machine'
+
+/** A Unix socket has no remote address. */
+function isFromOwnMachine({ request, backend }: Exchange): boolean {
+  const host = request.remote.host.replace(/^::ffff:/, '')
+  return host === '' || LOOPBACK.test(host) || host === backend.self.advertiseAddress
 }
 
 export async function serviceMaintenance(exchange: Exchange): Promise<HttpResponse> {
