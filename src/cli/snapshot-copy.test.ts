@@ -37,6 +37,19 @@ test("only another cluster's snapshot gets a warning, and it is sent unchanged",
   assert.equal((await restore(PEERED, { id })).said, '')
 })
 
+test('at a terminal, a takeover needs a yes or a silence, and nothing else is asked about', async () => {
+  const { id } = (await load(PEERED)).meta.configuration.servers[0]!
+  async function answering(answer: string | undefined, { file = PEERED, server = 'another' } = {}) {
+    const consul = { agent: { members: async () => [{ Tags: { role: 'consul', id: server } }] } } as unknown as Consul
+    const confirmation = { reopen: async () => Readable.from([file]), ask: async () => answer }
+    return buffer(await archiveToRestore({ err() {} }, consul, {}, Readable.from([file]), confirmation))
+  }
+  for (const answer of ['', 'n']) await assert.rejects(answering(answer), /nothing was restored/)
+  for (const answer of ['y', undefined]) assert.ok((await answering(answer)).equals(PEERED))
+  assert.ok((await answering('n', { server: id })).equals(PEERED))
+  assert.equal((await answering('n', { file: PEERED.subarray(0, -20) })).length, PEERED.length - 20)
+})
+
 test('a copy has the data, and nothing to take over', async () => {
   const { sent, said } = await restore(PEERED, { copy: true })
   const [original, copy] = [await load(PEERED), await load(sent)]

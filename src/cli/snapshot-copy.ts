@@ -1,11 +1,13 @@
-/** The flag `-copy` of `consul snapshot restore`, and the warning about what a restore without it takes over. */
+/** The flag `-copy` of `consul snapshot restore`, and the warning or question about what a restore without it takes over. */
 
 import { PassThrough } from 'node:stream'
+import { isatty } from 'node:tty'
 import type { Takeover } from '../agent/raft/copy-archive.ts'
 import type { Consul } from '../api/index.ts'
 import { ignoreError } from '../base/ignore-error.ts'
 import type { Millis } from '../base/text/units.ts'
 import { CLUSTER_TAG, DATA_TAG, type IdentityRecord, idsDiffer, parseId } from '../model/cluster/identity.ts'
+import { isYes, readAnswer } from './ask.ts'
 import type { Io } from './command.ts'
 import { boolFlag } from './flag-kinds.ts'
 
@@ -13,27 +15,62 @@ type Archive = AsyncIterable<Uint8Array>
 type Tags = Record<string, string>
 
 const MEMBERS_TIMEOUT_MS: Millis = 5_000
+/** A script can have a terminal too, as under `ssh -t`, and must not hang. */
+const ANSWER_TIMEOUT_MS: Millis = 60_000
+const LEFT_TO_SERVERS = 'the servers judge the archive, and the warning only adds advice'
 
 export const COPY_FLAG = boolFlag(
   'copy',
   "Restore a copy that is a cluster of its own, as for a test: it has the data and the ACL tokens, but not the original's data ID, peerings, mesh CA, federation or enrolled machines.",
 )
 
-/** The archive to send to the servers. It reads the given one only once. */
+export interface Confirmation {
+  /** Reads the archive from its start, so that nothing is sent before the answer. */
+  reopen(): Promise<Archive>
+  /** @returns undefined if nobody answers */
+  ask(question: string): Promise<string | undefined>
+}
+
+/** @returns undefined unless all standard streams are terminals, and the archive can be read again */
+export function confirmationAt(io: Io, reopen: Confirmation['reopen'] | undefined): Confirmation | undefined {
+  if (reopen === undefined || !io.isTerminal || io.status === undefined || !isatty(0)) return undefined
+  function ask(question: string): Promise<string | undefined> {
+    io.outBytes(Buffer.from(question))
+    return readAnswer(ANSWER_TIMEOUT_MS)
+  }
+  return { reopen, ask }
+}
+
+/** The archive to send to the servers. It reads the given one only once. @throws Error if the user declines */
 export async function archiveToRestore(
   io: Pick<Io, 'err'>,
   consul: Consul,
   flags: { copy?: boolean | undefined; datacenter?: string | undefined },
   archive: Archive,
+  confirmation?: Confirmation,
 ): Promise<Archive> {
   const { copyOfArchive, takeoverOfArchive } = await import('../agent/raft/copy-archive.ts')
   if (flags.copy) return copyOfArchive(archive)
-  return observed(archive, async (chunks) => {
+
+  /** @returns whether it has warned */
+  async function warn(chunks: Archive): Promise<boolean> {
     const takeover = await takeoverOfArchive(chunks)
-    if (takeover.parts.length === 0) return
+    if (takeover.parts.length === 0) return false
     const servers = await serverTags(consul, flags.datacenter).catch(() => [])
-    if (!servers.some((tags) => belongsTo(takeover.from, tags))) warnOfTakeover(io, takeover, servers.length > 0)
-  })
+    if (servers.some((tags) => belongsTo(takeover.from, tags))) return false
+    warnOfTakeover(io, takeover, servers.length > 0)
+    return true
+  }
+
+  if (confirmation === undefined) return observed(archive, warn)
+  if (await warn(await confirmation.reopen()).catch(ignoreError(LEFT_TO_SERVERS))) await confirm(io, confirmation)
+  return archive
+}
+
+async function confirm(io: Pick<Io, 'err'>, { ask }: Confirmation): Promise<void> {
+  const answer = await ask(`Take these over? Without an answer, it goes on in ${ANSWER_TIMEOUT_MS / 1000} s. [y/N] `)
+  if (answer !== undefined && !isYes(answer)) throw new Error('not confirmed, so nothing was restored')
+  io.err(answer === undefined ? '\nNo answer: taking over.' : 'Taking over.')
 }
 
 /** @param isCertain false if the servers of this cluster are unknown */
@@ -61,12 +98,12 @@ function belongsTo({ ClusterID, DataID, Servers }: IdentityRecord, server: Tags)
  * Passes the chunks on, and holds the last one back until the observer has finished. The observer's failure is ignored:
  * validation is left to the servers.
  */
-async function* observed(archive: Archive, observe: (chunks: Archive) => Promise<void>): Archive {
+async function* observed(archive: Archive, observe: (chunks: Archive) => Promise<unknown>): Archive {
   const branch = new PassThrough()
   let resume = () => {}
   branch.on('drain', () => resume()).on('close', () => resume())
   const finished = observe(branch)
-    .catch(ignoreError('the servers judge the archive, and the observer only adds advice'))
+    .catch(ignoreError(LEFT_TO_SERVERS))
     .then(() => branch.destroy())
   try {
     let held: Uint8Array | undefined

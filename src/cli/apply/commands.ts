@@ -1,9 +1,9 @@
 /** `consul export`, `diff` and `apply`. */
-import { createInterface } from 'node:readline'
 import { isatty } from 'node:tty'
 import { TIMEOUT_MS } from '../../api/transport/timeouts.ts'
 import { quoteGo } from '../../base/go/quote.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
+import { isYes, readAnswer } from '../ask.ts'
 import { command, type Io } from '../command.ts'
 import { boolFlag, durationFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { CLIENT_FLAGS, type HttpFlagValues, SERVER_FLAGS } from '../http-flags.ts'
@@ -84,7 +84,8 @@ After a failure, run the command again to finish.`,
       refuseIfAny(await permissionProblems(cluster, desired.manifest, plan.changes))
       if (!flags.yes) {
         if (invocation.output.isJson || !isatty(0)) throw new Refusal('there is nobody to ask: pass -yes to apply')
-        if (!/^y(es)?$/i.test(await ask('Apply these changes? [y/N] '))) throw new Refusal('not confirmed')
+        process.stderr.write('Apply these changes? [y/N] ')
+        if (!isYes(await readAnswer())) throw new Refusal('not confirmed')
         await verify(prepared, records)
       }
       return (await carryOut(invocation, prepared, records)) ? 0 : 1
@@ -145,15 +146,6 @@ function invoke(
     if (timeoutMs <= 0) throw new Refusal('-timeout must be positive')
     return work({ io, output, flags, directory: args[0]!, timeoutMs })
   }, outcome)
-}
-
-/** @returns "" at the end of the input */
-function ask(question: string): Promise<string> {
-  process.stderr.write(question)
-  const lines = createInterface({ input: process.stdin })
-  return new Promise<string>((answer) => {
-    lines.once('line', (line) => answer(line.trim())).once('close', () => answer(''))
-  }).finally(() => lines.close())
 }
 
 export const commands = { apply, diff, export: exportSet }

@@ -15,7 +15,7 @@ import { stringFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
 import { showBytes } from '../kv/display.ts'
 import { counting, withProgress } from '../progress.ts'
-import { archiveToRestore, COPY_FLAG } from '../snapshot-copy.ts'
+import { archiveToRestore, COPY_FLAG, confirmationAt } from '../snapshot-copy.ts'
 import { KEY_FILE_FLAG, openSnapshotFile } from '../snapshot-file.ts'
 
 const save = command({
@@ -151,9 +151,11 @@ A snapshot from a newer version may contain data that this version does not unde
       if (!(await canRead(io, file))) return 1
       const notices: string[] = []
       const options = { onPreviousState: (notice: string) => void notices.push(notice) }
-      await withArchive(io, { file, keyFile }, ['Sending', 'Restoring: waiting for the servers'], async (archive) =>
-        consul.snapshot.restore(await archiveToRestore(io, consul, flags, archive), options),
-      )
+      const steps: [string, string] = ['Sending', 'Restoring: waiting for the servers']
+      await withArchive(io, { file, keyFile }, steps, async (archive, reopen) => {
+        const sent = await archiveToRestore(io, consul, flags, archive, confirmationAt(io, reopen))
+        return consul.snapshot.restore(sent, options)
+      })
       io.out('Restored snapshot')
       for (const notice of notices) io.err(notice)
       return 0
@@ -186,7 +188,7 @@ async function withArchive<T>(
   io: Io,
   { file, keyFile }: Backup,
   steps: [string, string],
-  use: (archive: AsyncIterable<Uint8Array>) => Promise<T>,
+  use: (archive: AsyncIterable<Uint8Array>, reopen?: () => Promise<AsyncIterable<Uint8Array>>) => Promise<T>,
 ): Promise<T> {
   const found = await stat(file)
   let state = 'Reading'
@@ -204,8 +206,9 @@ async function withArchive<T>(
     () => state,
     async () => {
       // A pipe can be read only once.
-      if (found.isFile()) await warnUnknownRecords(io, await read('Reading'))
-      return use(await read(steps[0], steps[1]))
+      const reopen = found.isFile() ? () => read('Reading') : undefined
+      if (reopen !== undefined) await warnUnknownRecords(io, await reopen())
+      return use(await read(steps[0], steps[1]), reopen)
     },
   )
 }
