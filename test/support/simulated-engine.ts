@@ -48,11 +48,11 @@ export class SimulatedEngine {
   }
 
   /** Changes a container, or removes it, and sends an event. */
-  set(name: string, container: SimulatedContainer | undefined, Action = 'start'): void {
+  set(name: string, container: SimulatedContainer | undefined, Action = 'start', Attributes = {}): void {
     if (container === undefined) this.containers.delete(name)
     else this.containers.set(name, container)
     for (const stream of this.#streams)
-      stream.write(`${JSON.stringify({ Type: 'container', Action, Actor: { ID: name } })}\n`)
+      stream.write(`${JSON.stringify({ Type: 'container', Action, Actor: { ID: name, Attributes } })}\n`)
   }
 
   dropConnections(): void {

@@ -17,7 +17,7 @@ const RESPONSE_BYTES_MAX = 128 << 20
 const EVENT_CHARS_MAX = 8 << 20
 /** Docker's names and Podman's. Without a filter, each run of a `HEALTHCHECK` would send three more. */
 const ACTIONS = [
-  ...['start', 'restart', 'die', 'died', 'oom', 'stop', 'pause', 'unpause', 'rename', 'destroy', 'remove'],
+  ...['start', 'restart', 'die', 'died', 'oom', 'kill', 'stop', 'pause', 'unpause', 'rename', 'destroy', 'remove'],
   ...['health_status', 'connect', 'disconnect'],
 ]
 const EVENTS_PATH = `/events?filters=${encodeURIComponent(JSON.stringify({ event: ACTIONS }))}`
@@ -41,6 +41,8 @@ export interface EngineEvent {
   action: string
   /** Podman announces each run of a `HEALTHCHECK` before it stores the result. Docker's action has the new status. */
   isEarly: boolean
+  /** Of Docker's `kill`: the signal's number. */
+  signal?: number
 }
 
 export interface Engine {
@@ -153,7 +155,7 @@ async function jsonOf<T>(response: IncomingMessage): Promise<T> {
 interface RawEvent {
   Type?: string
   Action?: string
-  Actor?: { ID?: string; Attributes?: { container?: string } | null }
+  Actor?: { ID?: string; Attributes?: { container?: string; signal?: string } | null }
 }
 
 function containerIdOf({ Type, Action, Actor }: RawEvent): string | undefined {
@@ -174,7 +176,8 @@ async function* eventsOf(response: IncomingMessage): AsyncGenerator<EngineEvent>
       const event = JSON.parse(line) as RawEvent
       const { Action: action = '' } = event
       const containerId = containerIdOf(event)
-      if (containerId) yield { containerId, action, isEarly: action === 'health_status' }
+      const signal = action === 'kill' && { signal: Number(event.Actor?.Attributes?.signal) }
+      if (containerId) yield { containerId, action, isEarly: action === 'health_status', ...signal }
     }
   }
 }

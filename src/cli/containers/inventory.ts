@@ -4,6 +4,7 @@
  * container whose inspection hangs delays no other.
  */
 import { deepEqual } from '../../base/data/deep-equal.ts'
+import type { Millis, WallMs } from '../../base/text/units.ts'
 import { type Container, containerOf, hidesOwnPorts, networkOwner } from './core/container.ts'
 import type { Observed } from './core/plan.ts'
 import type { Engine, EngineEvent, Listed } from './engine.ts'
@@ -11,6 +12,8 @@ import type { Engine, EngineEvent, Listed } from './engine.ts'
 const INSPECTIONS_MAX = 16
 /** After each list, this many are inspected again in turn, since a list lacks Podman's health and a quick restart. */
 const ROTATION_SIZE = 32
+/** For the engine to kill a container after its stop timeout, and to report that. */
+const KILL_MS: Millis = 5_000
 
 interface Entry {
   /** Absent until it has been inspected. */
@@ -20,6 +23,8 @@ interface Entry {
   /** Whether its latest inspection has failed. */
   hasFailed?: boolean
   wasStopped: boolean
+  /** The run that has got its stop signal. */
+  stopping?: { startedAt: string; until: WallMs }
   /** Read once, and only if its inspection does not tell its ports from those of its pod. */
   imagePorts?: string[]
 }
@@ -45,11 +50,12 @@ export class Inventory {
     if (!this.#hasListed) return undefined
     const containers: Container[] = []
     const unknown = new Set<string>()
-    for (const [id, { container }] of this.#entries) {
+    for (const [id, { container, stopping }] of this.#entries) {
       const owner = container && this.#entries.get(networkOwner(container) ?? id)
       const lacksNetwork = owner !== undefined && owner.container === undefined
       if (container === undefined || lacksNetwork) unknown.add(id)
-      else containers.push(container)
+      else if (stopping?.startedAt !== container.startedAt) containers.push(container)
+      else containers.push({ ...container, stoppingUntil: stopping.until })
     }
     return { containers, unknown }
   }
@@ -70,8 +76,13 @@ export class Inventory {
     if (isFirst) this.#onChange()
   }
 
-  noteEvent({ containerId, action }: EngineEvent): void {
+  noteEvent({ containerId, action, signal }: EngineEvent): void {
     const entry = this.#entry(containerId)
+    const { container } = entry
+    if (container !== undefined && signal === container.stop.signal) {
+      entry.stopping = { startedAt: container.startedAt, until: Date.now() + container.stop.timeoutMs + KILL_MS }
+      this.#onChange()
+    }
     if (action === 'stop') entry.wasStopped = true
     if (action === 'start' || action === 'restart') entry.wasStopped = false
     this.#queue.add(containerId)

@@ -157,6 +157,19 @@ export function containersSuite(command: string | undefined, skip: string | fals
       engine.set('empty', undefined, 'destroy')
     })
 
+    test('a container is critical from its own stop signal until its next start, but not from another', async () => {
+      const labels = web().labels
+      const nginx = web({}, { reply: { Config: { Labels: labels, StopSignal: 'SIGQUIT' } } })
+      for (const name of ['stopped', 'reloaded']) engine.set(name, nginx)
+      await shows({ a: true, c: true, stopped: true, reloaded: true })
+      engine.set('reloaded', nginx, 'kill', { signal: '1' })
+      engine.set('stopped', nginx, 'kill', { signal: '3' })
+      await shows({ a: true, c: true, stopped: false, reloaded: true })
+      engine.set('stopped', { ...nginx, startedAt: '2020-01-02T00:00:00Z' })
+      await shows({ a: true, c: true, stopped: true, reloaded: true })
+      for (const name of ['stopped', 'reloaded']) engine.set(name, undefined, 'destroy')
+    })
+
     test('an agent that has lost its services gets them again', async () => {
       await agent!.kill('SIGKILL')
       await startAgent()

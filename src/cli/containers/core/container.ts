@@ -2,6 +2,7 @@
  * A container as the sync needs it, read from the response to `GET /containers/ID/json`. Docker and Podman differ in
  * small ways, which end here. Source: https://docs.docker.com/reference/api/engine/
  */
+import type { Millis, WallMs } from '../../../base/text/units.ts'
 import { withoutCredentials } from './credentials.ts'
 
 export type Protocol = 'tcp' | 'udp'
@@ -43,6 +44,10 @@ export interface Container {
   ports: ContainerPort[]
   /** Whether it shares a network whose ports the engine reports as its own, as Podman does for a pod. */
   isPodMember: boolean
+  /** The number of the signal that asks it to stop, and how long the engine then waits before it kills it. */
+  stop: { signal: number; timeoutMs: Millis }
+  /** Set once it has got that signal, which Docker's inspection does not show. If it still runs then, it has ignored it. */
+  stoppingUntil?: WallMs
 }
 
 /** The fields of the engine's response that are read. */
@@ -65,6 +70,9 @@ export interface Inspection {
     Labels?: Record<string, string> | null
     Env?: string[] | null
     ExposedPorts?: Record<string, unknown> | null
+    StopSignal?: string | number
+    /** In seconds; negative for no limit. */
+    StopTimeout?: number | null
   }
   HostConfig?: { NetworkMode?: string; Annotations?: Record<string, string> | null }
   NetworkSettings?: {
@@ -80,6 +88,19 @@ const MARKER_LABELS = [NOMAD_LABEL, ONE_OFF_LABEL, SWARM_LABEL]
 
 /** Success, and the ends by SIGINT, SIGKILL and SIGTERM. An engine stops a container with one of those signals. */
 const STOP_CODES = [0, 130, 137, 143]
+/** Linux's numbers of the signals that images name as their `STOPSIGNAL`. */
+const SIGNALS: Record<string, number> = {
+  HUP: 1,
+  INT: 2,
+  QUIT: 3,
+  KILL: 9,
+  USR1: 10,
+  USR2: 12,
+  TERM: 15,
+  WINCH: 28,
+  'RTMIN+3': 37,
+}
+const STOP_TIMEOUT_DEFAULT_S = 10
 const OUTPUT_CHARS_MAX = 1_000
 /** Docker keeps 4,096 bytes of it, but Podman can be told to keep all. */
 const OUTPUT_READ_CHARS_MAX = 8_192
@@ -114,7 +135,16 @@ export function containerOf(inspection: Inspection, wasStopped = false, imagePor
     addresses: Object.fromEntries(addresses),
     ports: portsOf(inspection, imagePorts),
     isPodMember: podPortsOf(inspection).length > 0,
+    stop: stopOf(inspection),
   }
+}
+
+function stopOf({ Config }: Inspection): Container['stop'] {
+  const name = String(Config?.StopSignal || 'TERM')
+    .toUpperCase()
+    .replace(/^SIG/, '')
+  const timeoutMs = 1_000 * Math.max(Config?.StopTimeout ?? 0, STOP_TIMEOUT_DEFAULT_S)
+  return { signal: SIGNALS[name] ?? (Number(name) || 0), timeoutMs }
 }
 
 function stateOf(state: NonNullable<Inspection['State']>, wasStopped: boolean): Container['state'] {

@@ -238,3 +238,16 @@ test('the default TCP check of a forwarded port is marked for the agent', () => 
   ] as const)
     assert.equal(markOf(aContainer('a', { ...WEB, [label]: value }), rootless), undefined)
 })
+
+test('a container is critical from its stop signal on, and passes again if it outlives the timeout', () => {
+  const agent = new ModelAgent()
+  const running = aContainer('c', { SERVICE_NAME: 'web' })
+  agent.sync([running])
+  const stoppingUntil = Date.parse(running.startedAt) + 3_600_000
+  const stopping = [{ ...running, stoppingUntil }]
+  const { changes, reviewAt } = agent.plan(stopping, {}, stoppingUntil - 1)
+  const output = 'The container is stopping.'
+  assert.deepEqual(changes[0]?.steps, [{ kind: 'update-check', id: 'container:h:c:80', status: 'critical', output }])
+  assert.equal(reviewAt, stoppingUntil)
+  assert.deepEqual(agent.plan(stopping, {}, stoppingUntil).changes, [])
+})

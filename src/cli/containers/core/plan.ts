@@ -78,7 +78,10 @@ export function planSync({ containers, unknown, registered, now }: Observed, set
     const newUntil = Date.parse(container.startedAt) + NEW_CONTAINER_MS
     const isNew = now < newUntil
     if (isNew) plan.reviewAt = Math.min(plan.reviewAt ?? newUntil, newUntil)
-    const steps = stepsForRunning(container, { ...instance, id }, known, { ...settings, isNew })
+    const { stoppingUntil = 0 } = container
+    const isStopping = now < stoppingUntil
+    if (isStopping) plan.reviewAt = Math.min(plan.reviewAt ?? stoppingUntil, stoppingUntil)
+    const steps = stepsForRunning(container, { ...instance, id }, known, { ...settings, isNew, isStopping })
     if (known.former !== undefined) steps.push({ kind: 'deregister', id: known.former.service.ID })
     const isMissing = former === undefined && known.current?.marks.id !== container.id
     const subject = { container: container.name, serviceId: id, serviceName: instance.name }

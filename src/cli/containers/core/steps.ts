@@ -23,6 +23,8 @@ export interface StepContext {
   nodeAddress: string
   /** Whether the container has only just started. */
   isNew: boolean
+  /** Whether it has just got its stop signal. */
+  isStopping: boolean
 }
 
 /** The state check must keep its status while the sync is away, so its TTL never expires in practice. */
@@ -38,6 +40,8 @@ interface State {
   reason: string
 }
 
+const STOPPING: State = { status: 'critical', reason: 'The container is stopping.' }
+
 /**
  * @param current what the agent has under the instance's ID
  * @param former what it has for the same port of the same container under another ID, as after a rename
@@ -46,7 +50,7 @@ export function stepsForRunning(
   container: Container,
   instance: Instance,
   { current, former }: { current: Registration | undefined; former: Registration | undefined },
-  { owner, bootId, nodeAddress, isNew }: StepContext,
+  { owner, bootId, nodeAddress, isNew, isStopping }: StepContext,
 ): Step[] {
   const known = former ?? current
   const isAdopted = known !== undefined && (known.marks.owner === '' || known.marks.adopted !== '')
@@ -58,7 +62,8 @@ export function stepsForRunning(
   // An image's HEALTHCHECK can fail for years while its program works, and registrator never looked at it.
   const cause = container.state === 'paused' ? 'paused' : 'health'
   const isTolerated = actual.status === 'critical' && (adoptsPassing || (isSameRun && known.marks.tolerated === cause))
-  const state: State = isTolerated ? { ...actual, status: 'passing' } : actual
+  const running: State = isTolerated ? { ...actual, status: 'passing' } : actual
+  const state = isStopping ? STOPPING : running
   // The other program's check may follow redirects or run a script, so the labels' might fail in its place.
   const mayKeepProbe = adoptsPassing || (isSameRun && known.marks.probe === KEPT_PROBE)
   const keepsProbe = mayKeepProbe && former === undefined && hasTarget(known.service, endpoint)
@@ -91,7 +96,7 @@ export function stepsForRunning(
     Meta: { ...instance.meta, ...metaOfMarks(marks) },
     Checks: checks,
   }
-  const update = stateUpdate(id, state, isTolerated ? TOLERATED : container.healthOutput)
+  const update = stateUpdate(id, state, isTolerated && !isStopping ? TOLERATED : container.healthOutput)
   const hasRightProbe = keepsProbe || (probe === undefined) === (current?.probe === undefined)
   const hasChecks = current?.stateCheck !== undefined && hasRightProbe
   if (hasChecks && matches(current.service, service)) return shows(current, state) ? [] : [update]
