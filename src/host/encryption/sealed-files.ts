@@ -17,7 +17,14 @@ export const MAGIC = Buffer.from('PCSEALED')
  * Also the last known answers and the history, which are catalog data, and the IDs under which the agent sends writes.
  */
 const FOLDERS = ['services', 'services/configs', 'checks', 'checks/state', 'discovery', 'history']
-const NAMES = ['acl-tokens.json', 'auto-config.json', 'serf/local.keyring', 'serf/remote.keyring', 'write-senders']
+const NAMES = [
+  'acl-tokens.json',
+  'auto-config.json',
+  'auto-encrypt',
+  'serf/local.keyring',
+  'serf/remote.keyring',
+  'write-senders',
+]
 /** Number of files rewritten concurrently. */
 const CONCURRENCY = 16
 

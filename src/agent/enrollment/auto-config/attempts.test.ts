@@ -109,7 +109,7 @@ test('an agent takes the size of its cluster from the gossip snapshot, also afte
     const dial = () => Promise.reject(new Error(`connection ${dials.push(world.now)} refused`))
     const deps = {
       config,
-      host: { ...hostIn(world), log: silentLog, dial },
+      host: { ...hostIn(world), log: silentLog, dial, date: () => 0 },
       disk: { readFile: async () => Buffer.from(snapshot) },
       tokens: { forAgent: () => '' },
       signer: { run: async () => ({ request: '', privateKey: '' }) },

@@ -41,6 +41,8 @@ export interface AttemptsDeps<T> {
   round(signal: AbortSignal): AsyncIterable<Attempt<T>>
   /** @param error set if the round itself has thrown */
   onRoundFailed(error?: unknown): void
+  /** Called when working servers have refused a request. */
+  onRefused?(): void
 }
 
 /** @returns undefined if the signal is aborted first */
@@ -126,7 +128,9 @@ class Attempts<T> {
           this.end()
         },
         (error: unknown) => {
-          if (error instanceof ConsulError && !OUTAGE_CODES.has(error.code)) this.#isRefused = true
+          if (!(error instanceof ConsulError) || OUTAGE_CODES.has(error.code)) return
+          this.#isRefused = true
+          this.#deps.onRefused?.()
         },
       )
       .finally(() => this.#unanswered.get(address) === sentAt && this.#unanswered.delete(address))

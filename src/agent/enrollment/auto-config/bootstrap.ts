@@ -11,9 +11,11 @@ import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import { textOfFile } from '../../../base/text/file-text.ts'
+import type { Millis } from '../../../base/text/units.ts'
 import { backoffMs } from '../../../base/time/backoff.ts'
 import { meshIdText } from '../../../core/mesh/ids.ts'
 import type { Address, Disk, Host } from '../../../host/host.ts'
+import { settledWithin } from '../../../host/sleep.ts'
 import type { CertSigner } from '../../../host/x509/signer.ts'
 import type { AutoConfigResponse } from '../../../model/cluster/auto-config.ts'
 import { ConsulError } from '../../../model/errors.ts'
@@ -30,10 +32,14 @@ import type { ExpiryMonitor } from '../../network/tls/expiry.ts'
 import type { AgentTls, AutoTlsMaterial } from '../../network/tls/tls.ts'
 import { type Attempt, attemptUntilGranted, BACKOFF } from './attempts.ts'
 import { loadAutoConfig, persistAutoConfig, settingsOf } from './persist.ts'
+import { loadCertificate, type StoredCertificate, storeCertificate } from './stored-certificate.ts'
+
+/** How long a starting agent waits for the servers before it uses its stored certificate. It outlasts an election. */
+const FALLBACK_MS: Millis = 10_000
 
 export interface BootstrapDeps {
   config: RuntimeConfig
-  host: DiscoverDeps['host'] & Pick<Host, 'dial' | 'lookup'>
+  host: DiscoverDeps['host'] & Pick<Host, 'dial' | 'lookup' | 'date'>
   disk: Pick<Disk, 'readFile' | 'writeFile'>
   tls: Pick<AgentTls, 'secureBootstrap' | 'updateAutoTls' | 'reload'>
   tokens: Pick<AgentTokens, 'forAgent' | 'completeConfig'>
@@ -68,7 +74,9 @@ export interface Bootstrap {
   given(): Record<string, unknown>
   /** Undefined if Connect is disabled: the servers then issue no certificate. */
   certificate: AgentCertificate | undefined
-  /** Bootstraps again after the certificate has expired. The servers known through gossip are tried first. */
+  /** The certificate is a stored one, which the servers may no longer accept, so `rebootstrap` must follow. */
+  isProvisional: boolean
+  /** Bootstraps again, as after the certificate has expired. The servers known through gossip are tried first. */
   rebootstrap(known: readonly string[], signal: AbortSignal): Promise<AgentCertificate | undefined>
   /** Like `rebootstrap`, but asks each server only once. @returns undefined if none responds */
   offer(known: readonly string[], signal: AbortSignal): Promise<Offer | undefined>
@@ -86,7 +94,9 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
   let response: AutoConfigResponse | undefined
 
   let adopted: Adopted | undefined
-  const carried = deps.carryOver?.keep('agent-certificate', () => adopted)
+  let isProvisional = false
+  const carried = deps.carryOver?.keep('agent-certificate', () => adopted && { ...adopted, isProvisional })
+  const subject = { Datacenter: config.datacenter, Node: config.nodeName, Names: client.names }
 
   const search = (known: readonly string[], signal: AbortSignal) => ({ ...deps, config, client, log, known, signal })
 
@@ -95,6 +105,17 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     if (certified === undefined) return
     expiry.watchIssued(certified.issued.CertPEM)
     adopted = { certificate: certified, extra: { ...adopted?.extra, ...extra }, names: client.names }
+    if (client.by !== 'auto_encrypt') return
+    storeCertificate(disk, subject, adopted).catch((error: unknown) =>
+      log.warn('failed to store the agent certificate, so a start needs the servers', { error: messageOf(error) }),
+    )
+  }
+
+  async function adoptEarlier({ certificate, extra }: StoredCertificate): Promise<AgentCertificate> {
+    // An enrolled agent has set its current CAs, and those that came with the certificate may be retired.
+    const { caPems, ...withoutCas } = extra
+    await adopt(certificate, config.enrollment ? withoutCas : extra)
+    return certificate
   }
 
   async function autoEncrypt({ request: CSR, privateKey }: Csr): Promise<Request> {
@@ -128,7 +149,35 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     const csr = await makeCsr(signer, config, client)
     const offer = await withRetry(from, () => request(csr))
     await offer.accept()
+    isProvisional = false
     return offer.certificate
+  }
+
+  /** An agent that working servers refuse, such as a removed one, keeps waiting. */
+  async function obtainOrFallBack(): Promise<AgentCertificate | undefined> {
+    const givenUp = new AbortController()
+    let isRefused = false
+    const onRefused = () => {
+      isRefused = true
+    }
+    const csr = await makeCsr(signer, config, client)
+    const offered = withRetry({ ...search([], signal), givenUp: givenUp.signal, onRefused }, () => request(csr))
+    const isOver = await settledWithin(host, FALLBACK_MS, offered)
+    const stored = isOver ? undefined : await loadCertificate(disk, subject, host.date()).catch(warnOfDamage)
+    if (stored === undefined || isRefused) {
+      const offer = await offered
+      await offer.accept()
+      log.info('automatically upgraded to TLS')
+      return offer.certificate
+    }
+    givenUp.abort()
+    log.warn('no server issues a certificate: using the stored one until one does')
+    isProvisional = true
+    return adoptEarlier(stored)
+  }
+
+  function warnOfDamage(error: unknown): undefined {
+    log.warn('failed to read the stored agent certificate', { error: messageOf(error) })
   }
 
   const given = () => (response?.Config ? settingsOf(response.Config) : {})
@@ -152,16 +201,10 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
 
   async function begin(): Promise<AgentCertificate | undefined> {
     if (client.by === 'auto_encrypt' && carried !== undefined && deepEqual(carried.names, client.names)) {
-      // An enrolled agent has set its current CAs, and those that came with the certificate may be retired.
-      const { caPems, ...withoutCas } = carried.extra
-      await adopt(carried.certificate, config.enrollment ? withoutCas : carried.extra)
-      return carried.certificate
+      isProvisional = carried.isProvisional === true
+      return adoptEarlier(carried)
     }
-    if (client.by === 'auto_encrypt') {
-      const certified = await obtain(search([], signal))
-      log.info('automatically upgraded to TLS')
-      return certified
-    }
+    if (client.by === 'auto_encrypt') return obtainOrFallBack()
     const persisted = await loadAutoConfig(disk)
     if (persisted === undefined) log.info('retrieving initial agent auto configuration remotely')
     else log.info('read persisted configuration')
@@ -174,10 +217,8 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     reread,
     given,
     certificate,
-    async rebootstrap(known, signal) {
-      log.warn("agent's client certificate has expired")
-      return obtain(search(known, signal))
-    },
+    isProvisional,
+    rebootstrap: (known, signal) => obtain(search(known, signal)),
     offer: async (known, signal) =>
       tryOnce(search(known, signal), await request(await makeCsr(signer, config, client))),
     async renewed({ issued, roots }) {
@@ -190,10 +231,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
 }
 
 /** What is in effect, and goes to the next program at a restart. */
-interface Adopted extends Pick<AutoConfigClient, 'names'> {
-  certificate: AgentCertificate
-  extra: Partial<AutoTlsMaterial>
-}
+interface Adopted extends StoredCertificate, Pick<AutoConfigClient, 'names'> {}
 
 /** One search for a server that responds. */
 interface Search extends Pick<BootstrapDeps, 'host' | 'disk' | 'tls' | 'config' | 'finder'> {
@@ -201,6 +239,9 @@ interface Search extends Pick<BootstrapDeps, 'host' | 'disk' | 'tls' | 'config' 
   log: Log
   known: readonly string[]
   signal: AbortSignal
+  /** Ends the search too, but is no interruption to report. */
+  givenUp?: AbortSignal
+  onRefused?(): void
 }
 
 /** Asks one server for an offer. */
@@ -228,11 +269,12 @@ async function withRetry(search: Search, prepare: () => Promise<Request>): Promi
         yield* attempts({ ...search, signal }, await prepare(), lookUp)
       },
       onRoundFailed: (error) => log.error(error === undefined ? noResponse : messageOf(error)),
+      onRefused: () => search.onRefused?.(),
     },
-    search.signal,
+    search.givenUp ? AbortSignal.any([search.signal, search.givenUp]) : search.signal,
   )
   if (offer !== undefined) return offer
-  log.info('interrupted while requesting the initial configuration from the servers')
+  if (!search.givenUp?.aborted) log.info('interrupted while requesting the initial configuration from the servers')
   throw new Error(`interrupted during ${client.by}`)
 }
 

@@ -43,10 +43,10 @@ function certificateJson({ CreateIndex, ModifyIndex, ...issued }: IssuedCert): o
   }
 }
 
-export async function persistAutoConfig(disk: Pick<Disk, 'writeFile'>, response: AutoConfigResponse): Promise<void> {
-  const { CARoots, Certificate } = response
-  const json = {
-    ...response,
+type Credentials = Pick<AutoConfigResponse, 'CARoots' | 'Certificate'>
+
+export function credentialsJson({ CARoots, Certificate }: Credentials): object {
+  return {
     CARoots: CARoots && {
       ActiveRootID: CARoots.ActiveRootID,
       TrustDomain: CARoots.TrustDomain,
@@ -55,6 +55,10 @@ export async function persistAutoConfig(disk: Pick<Disk, 'writeFile'>, response:
     },
     Certificate: Certificate && certificateJson(Certificate),
   }
+}
+
+export async function persistAutoConfig(disk: Pick<Disk, 'writeFile'>, response: AutoConfigResponse): Promise<void> {
+  const json = { ...response, ...credentialsJson(response) }
   await disk.writeFile(FILE, Buffer.from(JSON.stringify(json, omitEmptyReplacer, 3))).catch((error: unknown) => {
     // The write stays queued, and the certificate is in use already.
     if (!(error instanceof DiskHung)) throw error
@@ -105,18 +109,20 @@ export async function loadAutoConfig(disk: Pick<Disk, 'readFile'>): Promise<Auto
   if (bytes === undefined || isBlank(bytes)) return undefined
   try {
     const json = JSON.parse(Buffer.from(bytes).toString()) as Partial<AutoConfigResponse>
-    const { Config = null, CARoots, Certificate, ExtraCACertificates = null } = json
-    const index = (CARoots as { QueryMeta?: { Index?: string } } | undefined)?.QueryMeta?.Index
-    return {
-      Config,
-      CARoots: CARoots
-        ? { ...CARoots, Index: Number(index ?? 0), LastContact: 0, KnownLeader: true, Roots: rootsOf(CARoots.Roots) }
-        : null,
-      Certificate: Certificate ? certificateOf(Certificate as unknown as Persisted<IssuedCert>) : null,
-      ExtraCACertificates,
-    }
+    const { Config = null, ExtraCACertificates = null } = json
+    return { Config, ...parseCredentials(json), ExtraCACertificates }
   } catch (error) {
     throw new Error(`failed to decode persisted auto-config data: ${messageOf(error)}`, { cause: error })
+  }
+}
+
+export function parseCredentials({ CARoots, Certificate }: Partial<Credentials>): Credentials {
+  const index = (CARoots as { QueryMeta?: { Index?: string } } | undefined)?.QueryMeta?.Index
+  return {
+    CARoots: CARoots
+      ? { ...CARoots, Index: Number(index ?? 0), LastContact: 0, KnownLeader: true, Roots: rootsOf(CARoots.Roots) }
+      : null,
+    Certificate: Certificate ? certificateOf(Certificate as unknown as Persisted<IssuedCert>) : null,
   }
 }
 

@@ -32,6 +32,7 @@ async function setup() {
     tls: { onRejected() {} },
     ping: async () => {},
     bootstrap: {
+      isProvisional: false,
       offer: async () => undefined,
       async renewed(certified) {
         applied.push(certified)

@@ -34,7 +34,7 @@ export interface RenewalDeps extends Pick<ReplacementDeps, 'ping'> {
   leaves: Pick<LeafCerts, 'get' | 'put'>
   cache: Pick<AgentCache, 'get'>
   tokens: Pick<AgentTokens, 'forAgent' | 'onChange'>
-  bootstrap: Pick<Bootstrap, 'rebootstrap' | 'renewed' | 'offer'>
+  bootstrap: Pick<Bootstrap, 'rebootstrap' | 'renewed' | 'offer' | 'isProvisional'>
   initial: AgentCertificate
   /** The servers known through gossip, as `host:port`. */
   servers(): string[]
@@ -132,6 +132,7 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
         failures += 1
         log.warn('failed to renew the agent certificate, will retry', { error: messageOf(error) })
         const hasExpired = host.date() > msOf(current.issued.ValidBefore) + LEEWAY_MS
+        if (hasExpired) log.warn("agent's client certificate has expired")
         if (!(hasExpired && (await rebootstrap()))) await sleep(host, backoffMs(BACKOFF, failures), waits.signal)
         token = undefined
       }
@@ -144,14 +145,14 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
       await onReplaced(await bootstrap.rebootstrap(servers(), stopped.signal))
       return true
     } catch (error) {
-      if (!stopped.signal.aborted)
-        log.warn('failed to replace the expired agent certificate', { error: messageOf(error) })
+      if (!stopped.signal.aborted) log.warn('failed to replace the agent certificate', { error: messageOf(error) })
       return false
     }
   }
 
   tokens.onChange(cancelWaits)
   void renewLoop()
+  if (bootstrap.isProvisional) void rebootstrap().then((isNew) => isNew && log.info('replaced the stored certificate'))
   return {
     stop() {
       stopped.abort()

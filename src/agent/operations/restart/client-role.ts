@@ -25,7 +25,7 @@ export function clientRestartRole(
   return {
     problem,
     async claimTurn() {
-      // Its certificate is only in memory. It is handed over, but would be lost if the next program failed.
+      // Its certificate is handed over. If the next program failed, an earlier version would not use the stored one.
       const found = config.autoConfig.client?.by === 'auto_encrypt' ? await problem() : undefined
       return found && `${found}, and this agent cannot get a certificate without a leader`
     },
