@@ -8,7 +8,7 @@ import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
 
-test('it starts with its stored certificate, and replaces that when the servers return with another CA', async (t) => {
+test('it starts with its stored certificate unless it is refused, and replaces that in a cluster with another CA', async (t) => {
   const folder = mkdtempSync(join(tmpdir(), 'proconsul-auto-encrypt-'))
   const agents: AgentProcess[] = []
   t.after(async () => {
@@ -46,7 +46,16 @@ test('it starts with its stored certificate, and replaces that when the servers 
   await client.printed(/using the stored one/)
   await succeeds(client, 'GET', '/v1/agent/self')
 
-  await start('rebuilt', ofServer, serverPorts)
+  const rebuilt = await start('rebuilt', ofServer, serverPorts)
   await client.printed(/replaced the stored certificate/)
   await succeeds(client, 'PUT', '/v1/kv/a')
+  await client.kill()
+  await rebuilt.kill()
+
+  const acl = { enabled: true, default_policy: 'deny' }
+  const denying = await start('denying', { ...ofServer, acl }, serverPorts)
+  await denying.printed(/initialized primary datacenter CA/)
+  const refused = await startClient()
+  await refused.printed(/has refused this agent/)
+  await assert.rejects(refused.http('GET', '/v1/agent/self'))
 })

@@ -164,6 +164,8 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     const offered = withRetry({ ...search([], signal), givenUp: givenUp.signal, onRefused }, () => request(csr))
     const isOver = await settledWithin(host, FALLBACK_MS, offered)
     const stored = isOver ? undefined : await loadCertificate(disk, subject, host.date()).catch(warnOfDamage)
+    if (stored !== undefined && isRefused)
+      log.warn('a server has refused this agent, so it waits for a new certificate')
     if (stored === undefined || isRefused) {
       const offer = await offered
       await offer.accept()

@@ -217,7 +217,7 @@ export class Autopilot implements Duty {
   async #withFormerVote(change: PeerChange): Promise<PeerChange> {
     if (change.kind !== 'add-nonvoter' || !this.missing.list().some(({ ID }) => ID === change.id)) return change
     const stats = await this.#statsOf(change.id, change.address)
-    const regains = regainsVote(this.#peers(), stats instanceof ConsulError ? undefined : stats)
+    const regains = regainsVote(this.#peers(), stats instanceof Error ? undefined : stats)
     return regains ? { ...change, kind: 'add-voter' } : change
   }
 
