@@ -87,7 +87,6 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/storage/migrate-data.test.ts',
   'test/e2e/storage/reads-after-restore.test.ts',
   'test/e2e/storage/restart.test.ts',
-  'test/e2e/tls/auto-encrypt-outage.test.ts',
   'test/e2e/tls/rolling-enable.test.ts',
   'test/e2e/x509/cluster.test.ts',
   'test/e2e/x509/verdicts.test.ts',

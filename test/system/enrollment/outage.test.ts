@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
+import { queryDns } from '../../support/dns-client.ts'
+import { EnrolledCluster } from '../../support/enrolled.ts'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
 
@@ -58,4 +60,23 @@ test('it starts with its stored certificate unless it is refused, and replaces t
   const refused = await startClient()
   await refused.printed(/has refused this agent/)
   await assert.rejects(refused.http('GET', '/v1/agent/self'))
+})
+
+test('an enrolled agent that restarts while there is no leader answers DNS', { timeout: 300_000 }, async (t) => {
+  const cluster = new EnrolledCluster()
+  t.after(() => cluster.stop())
+  const server = await cluster.init()
+  const [second, client] = [await cluster.add('server-2', 'server'), await cluster.add('client', 'client')]
+  const peers = async () => (await cluster.http(server, 'GET', '/v1/operator/raft/configuration')).body
+  await cluster.until('two voters', async () => (await peers()).match(/"Voter":true/g)?.length === 2)
+  await second.kill()
+  await cluster.until('no leader', async () => (await cluster.http(server, 'GET', '/v1/status/leader')).body.length < 4)
+  await client.kill()
+  await client.launch().printed(/using the stored one/)
+  await cluster.until('an answer', async () => {
+    const response = await queryDns(client.ports.dns, 'server-1.node.consul').catch(() => undefined)
+    return response?.answers?.length === 1
+  })
+  await second.start()
+  await client.process!.printed(/replaced the stored certificate/)
 })
