@@ -102,8 +102,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     writeQueues,
     streams,
     keyExpiry,
-    registering: agentless.registering,
-    isProbed: agentless.isProbed,
+    agentless,
     validateExtension,
   })
   const { dispatch } = rpc

@@ -1,6 +1,7 @@
 /** Reads the answer to a question from standard input. */
 import { createInterface } from 'node:readline'
 import type { Millis } from '../base/text/units.ts'
+import { clearTimeout, setTimeout } from '../base/time/timers.ts'
 
 /** @returns undefined at the end of the input, or after the timeout */
 export function readAnswer(timeoutMs?: Millis): Promise<string | undefined> {

@@ -47,8 +47,7 @@ interface DispatchingServer extends Pick<DispatchDeps, 'writeQueues'> {
   statusChanges: StatusChanges
   streams: { view: StreamLookup }
   keyExpiry: { env: Env['expiry'] }
-  registering: Env['registering'] & {}
-  isProbed: Env['isProbed'] & {}
+  agentless: Required<Pick<Env, 'registering' | 'isProbed'>>
   validateExtension: Env['validateExtension'] & {}
 }
 
@@ -137,7 +136,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: DispatchingSer
 /** Builds the environment of write methods: everything that they need besides the state. */
 function environment(
   { config, host }: OpenDispatchDeps,
-  { raft, pools, forwarding, features, keyExpiry, registering, isProbed, validateExtension }: DispatchingServer,
+  { raft, pools, forwarding, features, keyExpiry, agentless, validateExtension }: DispatchingServer,
   validators: Validators,
 ): Env {
   return {
@@ -149,8 +148,8 @@ function environment(
     delayedHolders: (listKey) => raft.lockDelays.delayedHolders(host.now(), listKey),
     tryOut: (commands) => raft.store.tryOut(commands),
     expiry: keyExpiry.env,
-    registering,
-    isProbed,
+    registering: agentless.registering,
+    isProbed: agentless.isProbed,
     wiping: () => raft.copies.beforeWipe(),
     datacenter: config.datacenter,
     node: config.nodeName,

@@ -19,7 +19,6 @@ import { settledWithin } from '../../../host/sleep.ts'
 import type { CertSigner } from '../../../host/x509/signer.ts'
 import type { AutoConfigResponse } from '../../../model/cluster/auto-config.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import type { IndexedCaRoots, IssuedCert } from '../../../model/mesh/connect-ca.ts'
 import type { Args, Reply } from '../../../model/rpc.ts'
 import type { AgentTokens } from '../../acl/tokens.ts'
 import { type AutoConfigClient, withoutPort } from '../../config/blocks/auto-config.ts'
@@ -32,7 +31,12 @@ import type { ExpiryMonitor } from '../../network/tls/expiry.ts'
 import type { AgentTls, AutoTlsMaterial } from '../../network/tls/tls.ts'
 import { type Attempt, attemptUntilGranted, BACKOFF } from './attempts.ts'
 import { loadAutoConfig, persistAutoConfig, settingsOf } from './persist.ts'
-import { loadCertificate, type StoredCertificate, storeCertificate } from './stored-certificate.ts'
+import {
+  type AgentCertificate,
+  loadCertificate,
+  type StoredCertificate,
+  storeCertificate,
+} from './stored-certificate.ts'
 
 /** How long a starting agent waits for the servers before it uses its stored certificate. It outlasts an election. */
 const FALLBACK_MS: Millis = 10_000
@@ -52,12 +56,6 @@ export interface BootstrapDeps {
   onUnknownToken?: (() => void) | undefined
   /** Reloads the configuration, with these settings at the lowest precedence. */
   reread(received: Record<string, unknown>): RuntimeConfig | Promise<RuntimeConfig>
-}
-
-/** The certificate that the servers issued, with its key and the CA roots. */
-export interface AgentCertificate {
-  issued: IssuedCert
-  roots: IndexedCaRoots
 }
 
 /** A response of the servers that has not taken effect yet. */
@@ -96,7 +94,6 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
   let adopted: Adopted | undefined
   let isProvisional = false
   const carried = deps.carryOver?.keep('agent-certificate', () => adopted && { ...adopted, isProvisional })
-  const subject = { Datacenter: config.datacenter, Node: config.nodeName, Names: client.names }
 
   const search = (known: readonly string[], signal: AbortSignal) => ({ ...deps, config, client, log, known, signal })
 
@@ -106,7 +103,7 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     expiry.watchIssued(certified.issued.CertPEM)
     adopted = { certificate: certified, extra: { ...adopted?.extra, ...extra }, names: client.names }
     if (client.by !== 'auto_encrypt') return
-    storeCertificate(disk, subject, adopted).catch((error: unknown) =>
+    storeCertificate(disk, subjectOf(config, client), adopted).catch((error: unknown) =>
       log.warn('failed to store the agent certificate, so a start needs the servers', { error: messageOf(error) }),
     )
   }
@@ -118,32 +115,10 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     return certificate
   }
 
-  async function autoEncrypt({ request: CSR, privateKey }: Csr): Promise<Request> {
-    const args = { Datacenter: config.datacenter, CSR, Token: tokens.forAgent() }
-    return async (call) => {
-      const signed = await call('AutoEncrypt.Sign', args).catch((error: unknown) => {
-        if (error instanceof ConsulError && error.code === 'acl-not-found') deps.onUnknownToken?.()
-        throw error
-      })
-      const certificate = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
-      const extra = { caPems: signed.ManualCARoots ?? [], verifyServerHostname: signed.VerifyServerHostname }
-      return { certificate, accept: () => adopt(certificate, extra) }
-    }
-  }
-
-  async function autoConfig({ request: CSR, privateKey }: Csr): Promise<Request> {
-    const { datacenter: Datacenter, nodeName: Node } = config
-    const JWT = await introToken(client, log)
-    const args = { Datacenter, Node, Segment: '', Partition: '', ConsulToken: '', JWT, CSR }
-    return async (call) => {
-      const reply = await call('AutoConfig.InitialConfiguration', args)
-      const Certificate = reply.Certificate && { ...reply.Certificate, PrivateKeyPEM: privateKey }
-      const received = { ...reply, Certificate }
-      return { certificate: certificateIn(received), accept: () => applyResponse(received) }
-    }
-  }
-
-  const request = client.by === 'auto_encrypt' ? autoEncrypt : autoConfig
+  const request = (csr: Csr) =>
+    client.by === 'auto_encrypt'
+      ? autoEncrypt({ ...deps, config }, csr, adopt)
+      : autoConfig({ config, client, log }, csr, applyResponse)
 
   async function obtain(from: Search): Promise<AgentCertificate | undefined> {
     const csr = await makeCsr(signer, config, client)
@@ -151,35 +126,6 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
     await offer.accept()
     isProvisional = false
     return offer.certificate
-  }
-
-  /** An agent that working servers refuse, such as a removed one, keeps waiting. */
-  async function obtainOrFallBack(): Promise<AgentCertificate | undefined> {
-    const givenUp = new AbortController()
-    let isRefused = false
-    const onRefused = () => {
-      isRefused = true
-    }
-    const csr = await makeCsr(signer, config, client)
-    const offered = withRetry({ ...search([], signal), givenUp: givenUp.signal, onRefused }, () => request(csr))
-    const isOver = await settledWithin(host, FALLBACK_MS, offered)
-    const stored = isOver ? undefined : await loadCertificate(disk, subject, host.date()).catch(warnOfDamage)
-    if (stored !== undefined && isRefused)
-      log.warn('a server has refused this agent, so it waits for a new certificate')
-    if (stored === undefined || isRefused) {
-      const offer = await offered
-      await offer.accept()
-      log.info('automatically upgraded to TLS')
-      return offer.certificate
-    }
-    givenUp.abort()
-    log.warn('no server issues a certificate: using the stored one until one does')
-    isProvisional = true
-    return adoptEarlier(stored)
-  }
-
-  function warnOfDamage(error: unknown): undefined {
-    log.warn('failed to read the stored agent certificate', { error: messageOf(error) })
   }
 
   const given = () => (response?.Config ? settingsOf(response.Config) : {})
@@ -206,7 +152,15 @@ export async function bootstrapAgent(deps: BootstrapDeps, signal: AbortSignal): 
       isProvisional = carried.isProvisional === true
       return adoptEarlier(carried)
     }
-    if (client.by === 'auto_encrypt') return obtainOrFallBack()
+    if (client.by === 'auto_encrypt') {
+      const csr = await makeCsr(signer, config, client)
+      const found = await offerOrStored(search([], signal), () => request(csr))
+      isProvisional = !('accept' in found)
+      if (!('accept' in found)) return adoptEarlier(found)
+      await found.accept()
+      log.info('automatically upgraded to TLS')
+      return found.certificate
+    }
     const persisted = await loadAutoConfig(disk)
     if (persisted === undefined) log.info('retrieving initial agent auto configuration remotely')
     else log.info('read persisted configuration')
@@ -250,6 +204,66 @@ interface Search extends Pick<BootstrapDeps, 'host' | 'disk' | 'tls' | 'config' 
 type Request = (call: <M extends BootstrapMethod>(method: M, args: Args<M>) => Promise<Reply<M>>) => Promise<Offer>
 
 type Csr = Awaited<ReturnType<typeof makeCsr>>
+
+async function autoEncrypt(
+  { config, tokens, onUnknownToken }: BootstrapDeps,
+  { request: CSR, privateKey }: Csr,
+  adopt: (certificate: AgentCertificate, extra: Partial<AutoTlsMaterial>) => Promise<void>,
+): Promise<Request> {
+  const args = { Datacenter: config.datacenter, CSR, Token: tokens.forAgent() }
+  return async (call) => {
+    const signed = await call('AutoEncrypt.Sign', args).catch((error: unknown) => {
+      if (error instanceof ConsulError && error.code === 'acl-not-found') onUnknownToken?.()
+      throw error
+    })
+    const certificate = { issued: { ...signed.IssuedCert, PrivateKeyPEM: privateKey }, roots: signed.ConnectCARoots }
+    const extra = { caPems: signed.ManualCARoots ?? [], verifyServerHostname: signed.VerifyServerHostname }
+    return { certificate, accept: () => adopt(certificate, extra) }
+  }
+}
+
+async function autoConfig(
+  { config, client, log }: Pick<Search, 'config' | 'client' | 'log'>,
+  { request: CSR, privateKey }: Csr,
+  apply: (received: AutoConfigResponse) => Promise<unknown>,
+): Promise<Request> {
+  const { datacenter: Datacenter, nodeName: Node } = config
+  const JWT = await introToken(client, log)
+  const args = { Datacenter, Node, Segment: '', Partition: '', ConsulToken: '', JWT, CSR }
+  return async (call) => {
+    const reply = await call('AutoConfig.InitialConfiguration', args)
+    const Certificate = reply.Certificate && { ...reply.Certificate, PrivateKeyPEM: privateKey }
+    const received = { ...reply, Certificate }
+    return { certificate: certificateIn(received), accept: () => apply(received) }
+  }
+}
+
+function subjectOf({ datacenter, nodeName }: RuntimeConfig, { names }: AutoConfigClient): object {
+  return { Datacenter: datacenter, Node: nodeName, Names: names }
+}
+
+/** An agent that working servers refuse, such as a removed one, keeps waiting for an offer. */
+async function offerOrStored(search: Search, prepare: () => Promise<Request>): Promise<Offer | StoredCertificate> {
+  const { host, disk, config, client, log } = search
+  const givenUp = new AbortController()
+  let isRefused = false
+  const onRefused = () => {
+    isRefused = true
+  }
+  const offered = withRetry({ ...search, givenUp: givenUp.signal, onRefused }, prepare)
+  if (await settledWithin(host, FALLBACK_MS, offered)) return offered
+  const stored = await loadCertificate(disk, subjectOf(config, client), host.date()).catch(
+    (error: unknown) => void log.warn('failed to read the stored agent certificate', { error: messageOf(error) }),
+  )
+  if (stored === undefined) return offered
+  if (isRefused) {
+    log.warn('a server has refused this agent, so it waits for a new certificate')
+    return offered
+  }
+  givenUp.abort()
+  log.warn('no server issues a certificate: using the stored one until one does')
+  return stored
+}
 
 function certificateIn({ Certificate: issued, CARoots: roots }: AutoConfigResponse): AgentCertificate | undefined {
   return issued && roots ? { issued, roots } : undefined

@@ -5,8 +5,8 @@ import { silentLog } from '../../../base/logging/log.ts'
 import type { IssuedCert } from '../../../model/mesh/connect-ca.ts'
 import { timeOf } from '../../../model/time.ts'
 import { LIFE_MS, setUpLeafCerts } from '../../mesh/leaf-certs.testing.ts'
-import type { AgentCertificate } from './bootstrap.ts'
 import { startCertificateRenewal } from './renewal.ts'
+import type { AgentCertificate } from './stored-certificate.ts'
 
 /** Starts renewal with an initial certificate. */
 async function setup() {

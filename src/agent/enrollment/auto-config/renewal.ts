@@ -19,8 +19,9 @@ import { watchQuery } from '../../dispatch/live/watch.ts'
 import type { LeafCerts } from '../../mesh/leaf-certs.ts'
 import type { AgentTls } from '../../network/tls/tls.ts'
 import type { AgentCache } from '../../reads/cache.ts'
-import type { AgentCertificate, Bootstrap } from './bootstrap.ts'
+import type { Bootstrap } from './bootstrap.ts'
 import { CertificateReplacement, type ReplacementDeps } from './replacement.ts'
+import type { AgentCertificate } from './stored-certificate.ts'
 
 /** Grace period after expiry, for clock skew and for a renewal that is about to complete. */
 const LEEWAY_MS: Millis = 10_000

@@ -4,8 +4,8 @@ import { test } from 'node:test'
 import { silentLog } from '../../../base/logging/log.ts'
 import { timeOf } from '../../../model/time.ts'
 import { setUpLeafCerts } from '../../mesh/leaf-certs.testing.ts'
-import type { AgentCertificate } from './bootstrap.ts'
 import { CertificateReplacement } from './replacement.ts'
+import type { AgentCertificate } from './stored-certificate.ts'
 
 function issuedBy(ID: string, createdAt: number, CreateIndex: number): AgentCertificate {
   const Roots = [{ ID, Active: true, NotBefore: timeOf(createdAt), CreateIndex }]

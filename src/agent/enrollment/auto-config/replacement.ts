@@ -9,7 +9,8 @@ import type { Host } from '../../../host/host.ts'
 import { sleep } from '../../../host/sleep.ts'
 import type { CaRoot, IndexedCaRoots } from '../../../model/mesh/connect-ca.ts'
 import { msOf } from '../../../model/time.ts'
-import type { AgentCertificate, Bootstrap } from './bootstrap.ts'
+import type { Bootstrap } from './bootstrap.ts'
+import type { AgentCertificate } from './stored-certificate.ts'
 
 /** Also before the first attempt: a server that stops looks like one that rejects the certificate. */
 const BACKOFF: BackoffPolicy = { firstMs: 4_000, maxMs: 30_000, jitter: 0.5 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { timeOf } from '../../../model/time.ts'
-import type { AgentCertificate } from './bootstrap.ts'
+import type { AgentCertificate } from './stored-certificate.ts'
 import { loadCertificate, storeCertificate } from './stored-certificate.ts'
 
 test('a stored certificate counts only for the same subject, and until it expires', async () => {

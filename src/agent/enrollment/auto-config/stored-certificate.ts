@@ -5,13 +5,19 @@
 import { deepEqual } from '../../../base/data/deep-equal.ts'
 import type { WallMs } from '../../../base/text/units.ts'
 import type { Disk } from '../../../host/host.ts'
+import type { IndexedCaRoots, IssuedCert } from '../../../model/mesh/connect-ca.ts'
 import { msOf } from '../../../model/time.ts'
 import type { AutoTlsMaterial } from '../../network/tls/tls.ts'
-import type { AgentCertificate } from './bootstrap.ts'
 import { credentialsJson, parseCredentials } from './persist.ts'
 
 /** Without `.json`, which other versions would read as configuration if the two directories are one. */
 const FILE = 'auto-encrypt'
+
+/** The certificate that the servers issued, with its key and the CA roots. */
+export interface AgentCertificate {
+  issued: IssuedCert
+  roots: IndexedCaRoots
+}
 
 export interface StoredCertificate {
   certificate: AgentCertificate
