@@ -124,6 +124,11 @@ test('the check goes when its node no longer asks for pings, unless someone else
   model.run(5_000)
   assert.deepEqual(nodes.map(statusOf), [undefined, undefined, 'warning'])
   assert.ok(nodes.every(exists))
+  const wiped = add('wiped', DEAD)
+  model.run(10_000)
+  register({ NodeMeta: null, SkipNodeUpdate: false, Node: wiped.name, Address: wiped.name })
+  model.run(5_000)
+  assert.equal(statusOf(wiped), 'critical')
 })
 
 test('a new address is pinged at once, a deleted check returns, and a node with an agent is left alone', () => {

@@ -87,9 +87,9 @@ export function nodeOperations(txn: ReadTxn, check: HealthCheck, probe: NodeProb
     // Nothing would ever change its status again. A check that someone else has written since is theirs.
     const isResult = last?.Name === CHECK_NAME && monitorKind(last.Definition) === undefined
     const isOwn = isResult && (last.Output === check.Output || last.Output === ALIVE || last.Output === UNREACHABLE)
-    return isOwn && !asksForProbe(node)
-      ? [{ ...NO_TXN_OP, Check: { Verb: 'delete-cas', Check: last } }, ...clear]
-      : clear
+    // A registration that forgets the metadata removes all of it, and must not bring a dead node's services back.
+    const isDeliberate = !asksForProbe(node) && Object.keys(node.Meta ?? {}).length > 0
+    return isOwn && isDeliberate ? [{ ...NO_TXN_OP, Check: { Verb: 'delete-cas', Check: last } }, ...clear] : clear
   }
   if (change.kind === 'deregister') {
     return [
