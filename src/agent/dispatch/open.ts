@@ -1,6 +1,7 @@
 /** Assembles a server's RPC dispatch: the method table, the environment of its writes, and the rate limits. */
 
 import { type Disposables, stop } from '../../base/disposables.ts'
+import type { Log } from '../../base/logging/log.ts'
 import { uuid } from '../../base/random.ts'
 import { olderServer } from '../../core/gossip/older-server.ts'
 import { healthHistoryMethods } from '../../core/methods/catalog/health-history.ts'
@@ -8,8 +9,9 @@ import { peeringReads, type StreamLookup } from '../../core/methods/peering/peer
 import type { Env } from '../../core/methods/table.ts'
 import type { StatusChanges } from '../../core/store/catalog/status-changes.ts'
 import type { Host } from '../../host/host.ts'
+import { lazyModule } from '../../host/process/descriptors.ts'
 import { validateKeyPair } from '../../host/tls/key-pair.ts'
-import { makeValidators, type Validators } from '../acl/login/validators.ts'
+import type { Validators } from '../acl/login/validators.ts'
 import type { OnReload } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { Pools } from '../network/gossip/pools.ts'
@@ -74,7 +76,7 @@ export function openDispatch(agent: OpenDispatchDeps, components: DispatchingSer
     ...peeringReads(streams.view),
     ...healthHistoryMethods(components.statusChanges),
   }
-  const validators = makeValidators(host, log.named('authmethod'))
+  const validators = lazyValidators(host, log.named('authmethod'))
   const env = environment(agent, components, validators)
   const kvRestores = makeKvRestores({ host, store, replica, authorize: acls.authorize })
   const hasFailed = (id: string) =>
@@ -131,6 +133,22 @@ export function openDispatch(agent: OpenDispatchDeps, components: DispatchingSer
     meter,
   })
   return { dispatch, gate, admit: limiter.admit, condition, env, validators, kvRestores }
+}
+
+const loadValidators = lazyModule(() => import('../acl/login/validators.ts'))
+
+/** Most clusters have no auth method, so their servers never load the code. */
+function lazyValidators(host: Host, log: Log): Validators {
+  let validators: Validators | undefined
+  async function loaded(): Promise<Validators> {
+    const { makeValidators } = await loadValidators()
+    validators ??= makeValidators(host, log)
+    return validators
+  }
+  return {
+    check: async (method) => (await loaded()).check(method),
+    get: async (method) => (await loaded()).get(method),
+  }
 }
 
 /** Builds the environment of write methods: everything that they need besides the state. */

@@ -32,7 +32,8 @@ export const SYNCHRONOUS_GZIP: GzipStreams = {
 }
 
 /** Folders and files with features that simulated agents do not use. */
-const UNUSED = /\b(discover|login|backup|workers|auto-config|wan-federation|migrate|ca|tls|testdata)\/|otlp|test/
+const UNUSED =
+  /\b(discover|login(?!\/validators)|backup|workers|auto-config|wan-federation|migrate|ca|tls|testdata)\/|otlp|test/
 
 let loading: Promise<void> | undefined
 
