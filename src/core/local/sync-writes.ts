@@ -22,9 +22,9 @@ import {
   type Task,
   write,
 } from './sync-calls.ts'
-import { Verdicts } from './verdicts.ts'
 import type { Planned } from './sync-plan.ts'
 import { registrationToken } from './tokens.ts'
+import { Verdicts } from './verdicts.ts'
 
 /** How Consul's log names each write: when it succeeds, when it fails, and when ACLs block it. */
 const WORDING = {
