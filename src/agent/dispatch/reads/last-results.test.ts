@@ -23,10 +23,10 @@ function setUp(otherNodes: number) {
   const register = (Node: string, rack: string) =>
     store.apply(store.applied + 1, { type: 'Register', body: { Node, Address: '::1', NodeMeta: { rack } } })
   for (let i = 0; i <= otherNodes; i++) register(`n${i}`, i === 0 ? 'a' : 'b')
-  const watch = (minIndex: number) => {
+  const watch = (minIndex: number, token = UNRESTRICTED) => {
     const args = { NodeMetaFilters: { rack: 'a' }, MinQueryIndex: minIndex }
     const wait: Parameters<typeof reads.blockingRead>[3] = { minIndex, until: 1e9 }
-    const found = reads.blockingRead(catalogMethods['Catalog.ListNodes'], args, UNRESTRICTED, wait)
+    const found = reads.blockingRead(catalogMethods['Catalog.ListNodes'], args, token, wait)
     let hasEnded = false
     void found.then(() => (hasEnded = true))
     const settled = async () => {
@@ -53,6 +53,14 @@ for (const [how, otherNodes] of [
     assert.equal(await query.settled(), 'waits')
     timers[0]!()
     assert.equal((await query.found)!.Index, store.applied)
+  })
+
+  test(`a query that runs ${how} returns if its client has read with earlier permissions`, async () => {
+    const { store, register, watch } = setUp(otherNodes)
+    const queries = [0, 1].map((later) => watch(store.applied, { ...UNRESTRICTED, changedAt: store.applied + later }))
+    for (const query of queries) await query.settled()
+    register('x', 'b')
+    assert.deepEqual(await Promise.all(queries.map((query) => query.settled())), ['waits', 'returned'])
   })
 
   test(`a query that runs ${how} returns if its client may hold a result that this server has skipped`, async () => {

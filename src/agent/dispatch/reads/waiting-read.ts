@@ -20,7 +20,8 @@ export interface Wait {
   read?: Pick<WaitingRead, 'isCurrent' | 'resultAge'>
 }
 
-export type ReadToken = Pick<ResolvedToken, 'authorizer' | 'onRevoke'>
+export type ReadToken = Pick<ResolvedToken, 'authorizer' | 'onRevoke'> &
+  Partial<Pick<ResolvedToken, 'token' | 'changedAt'>>
 
 export interface WaitDeps {
   readonly host: Pick<Host, 'now' | 'wake'>
@@ -95,9 +96,10 @@ export class WaitingRead {
     return minIndex === 0 || index > minIndex || this.#state === 'timed-out' || lastRestore !== this.#lastRestore
   }
 
-  /** The results with these two indexes are equal. */
+  /** The results with these two indexes are equal. If its token has changed since, the client may hold another. */
   skip(from: Index, to: Index): void {
-    if (this.#wait.minIndex === from) this.#wait.minIndex = to
+    const { token, changedAt = token === undefined ? 0 : Number.POSITIVE_INFINITY } = this.token
+    if (this.#wait.minIndex === from && changedAt <= from) this.#wait.minIndex = to
   }
 
   block(): void {
