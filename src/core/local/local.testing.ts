@@ -277,11 +277,11 @@ export class Harness {
   }
 
   /** Advances the clock until an interval check runs, and reports this result. @returns what was probed */
-  probe(id: string, status: 'passing' | 'critical'): Probe {
+  probe(id: string, status: 'passing' | 'critical', output: string = status): Probe {
     while (!this.probes.has(id)) this.wake()
     const { attempt, probe } = this.probes.get(id)!
     this.probes.delete(id)
-    this.step({ kind: 'probed', attempt, result: { status, output: status } })
+    this.step({ kind: 'probed', attempt, result: { status, output } })
     return probe
   }
 

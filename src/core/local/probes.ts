@@ -12,6 +12,7 @@ import type { Random } from '../../base/random.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
 import { type CheckSettings, checkType, type Probe, type ProbeResult } from '../../model/catalog/check-settings.ts'
+import { EarlyQueue, targetOf } from './early-queue.ts'
 import type { ProbeProgress } from './handover-format.ts'
 import type { LocalContext } from './messages.ts'
 
@@ -23,10 +24,12 @@ const NETWORK_TIMEOUT_MS = 10_000
 /** Maximum number of early attempts in flight. */
 const EARLY_ATTEMPTS_MAX = 32
 /**
- * After a start, a healthy service may fail for this long once the agent has reached its servers: its check may need
- * the cluster, and clients such as Vault and Envoy return to their agent after up to a second.
+ * An early attempt that fails is repeated at these times after the agent has reached its servers. Until the last, a
+ * healthy service may fail for lack of its agent: clients such as Vault and Envoy return to it only after a backoff.
  */
-const SETTLE_MS = 1_000
+const REPEATS_MS = [1_000, 10_000] as const
+/** That is no such failure, so the first repeat suffices. */
+const NOBODY_LISTENS = /connection refused/i
 
 interface Schedule {
   probe: Probe
@@ -41,8 +44,8 @@ interface Schedule {
   attempt: number
   /** Its early attempt counts even if it does not pass. */
   isVerifying?: true
-  /** Its early attempt is repeated if it does not pass before the agent has settled. */
-  isRestored?: true
+  /** The number of its early attempts that have failed; absent unless they are repeated. */
+  earlyFailures?: number
 }
 
 /** Sets a check's status and output; `provisional` if they count only because no status is known. */
@@ -60,14 +63,13 @@ export class Probes {
   readonly #schedules = new Map<string, Schedule>()
   readonly #due = new Deadlines<string>()
   readonly #inFlight = new Map<number, string>()
-  /** The checks that wait for their early attempt. */
-  readonly #earlyQueue = new Set<string>()
+  readonly #earlyQueue = new EarlyQueue()
   /** The checks whose early attempt is in flight, with the time of their first regular one. */
   readonly #early = new Map<string, Instant>()
-  /** The checks whose early attempt is repeated once the agent has settled. */
-  readonly #suspects = new Set<string>()
-  /** Null until a server has responded. */
-  #settlesAt: Instant | null = null
+  /** The checks that wait for each of `REPEATS_MS`. */
+  readonly #suspects = REPEATS_MS.map(() => new Set<string>())
+  /** When a server first responded. */
+  #reachedAt: Instant = Number.POSITIVE_INFINITY
   readonly #attempts: AttemptIds
 
   constructor(context: LocalContext, random: Random, attempts: AttemptIds, update: Update) {
@@ -104,7 +106,7 @@ export class Probes {
     this.#due.delete(id)
     this.#earlyQueue.delete(id)
     this.#early.delete(id)
-    this.#suspects.delete(id)
+    for (const suspects of this.#suspects) suspects.delete(id)
     if (schedule.attempt !== 0) this.#abandon(schedule)
   }
 
@@ -131,25 +133,25 @@ export class Probes {
   /** Gives a check that has no result yet an extra attempt, whose result counts. */
   runNow(id: string): void {
     const schedule = this.#schedules.get(id)
-    if (schedule?.attempt === 0 && schedule.streak.length === 0) this.#earlyQueue.add(id)
+    if (schedule?.attempt === 0 && schedule.streak.length === 0) this.#earlyQueue.add(id, id)
     this.verify(id)
   }
 
   /**
    * Gives a restored check an extra attempt when the agent starts, so that its status does not wait for its interval.
-   * @param keepsStatus it gets its status from before the restart, which no failure ends until the agent has settled
+   * @param keepsStatus it gets its status from before the restart, which only a repeated failure ends
    */
   runEarly(id: string, keepsStatus: boolean): void {
     const schedule = this.#schedules.get(id)
     if (schedule?.attempt !== 0 || schedule.streak.length > 0) return
-    this.#earlyQueue.add(id)
-    schedule.isRestored = true
+    schedule.earlyFailures = 0
     if (!keepsStatus) schedule.isVerifying = true
+    this.#queueEarly(id, schedule)
   }
 
   /** Call when a server has responded. */
   serversReached(now: Instant): void {
-    this.#settlesAt ??= now + SETTLE_MS
+    this.#reachedAt = Math.min(this.#reachedAt, now)
   }
 
   /** Makes any result of a check's early attempt count. @returns false if no attempt is queued or in flight */
@@ -164,7 +166,8 @@ export class Probes {
     const schedule = this.#schedules.get(id)
     if (schedule === undefined) return undefined
     const { successes, failures, streak } = schedule
-    const dueInMs = Math.min((this.#due.at(id) ?? now) - now, this.#suspects.has(id) ? SETTLE_MS : Infinity)
+    const repeatMs = REPEATS_MS[this.#suspects.findIndex((suspects) => suspects.has(id))]
+    const dueInMs = Math.min((this.#due.at(id) ?? now) - now, repeatMs ?? Number.POSITIVE_INFINITY)
     return { dueInMs, successes, failures, streak }
   }
 
@@ -186,24 +189,26 @@ export class Probes {
     schedule.attempt = 0
     const regularAt = this.#early.get(id) ?? now
     this.#early.delete(id)
+    this.#earlyQueue.delete(id)
     // An early attempt that has outlasted the time of the regular one takes its place.
     const isExtra = now < regularAt
     this.#due.set(id, isExtra ? regularAt : now + schedule.interval)
     const passes = result.status === 'passing'
-    const isSuspect = isExtra && !passes && schedule.isRestored === true && !this.#hasSettled(now)
-    if (isSuspect) this.#suspects.add(id)
+    const isSuspect = isExtra && !passes && this.#planRepeat(now, id, schedule, result)
     if (!isExtra || schedule.isVerifying) this.#applyResult(now, id, schedule, result)
     else if (!isSuspect) this.#applyResult(now, id, schedule, result, passes)
   }
 
   tick(now: Instant): void {
     for (let id = this.#due.takeDue(now); id !== undefined; id = this.#due.takeDue(now)) this.#attempt(id)
-    if (this.#suspects.size > 0 && this.#hasSettled(now)) {
-      for (const id of this.#suspects) this.#earlyQueue.add(id)
-      this.#suspects.clear()
+    for (const [i, suspects] of this.#suspects.entries()) {
+      if (suspects.size === 0 || now < this.#reachedAt + REPEATS_MS[i]!) continue
+      for (const id of suspects) this.#queueEarly(id, this.#schedules.get(id)!)
+      suspects.clear()
     }
-    for (const id of this.#earlyQueue) {
-      if (this.#early.size >= EARLY_ATTEMPTS_MAX) break
+    while (this.#early.size < EARLY_ATTEMPTS_MAX) {
+      const id = this.#earlyQueue.take()
+      if (id === undefined) break
       this.#early.set(id, this.#due.at(id)!)
       this.#due.delete(id)
       this.#attempt(id)
@@ -212,7 +217,9 @@ export class Probes {
 
   wakeAt(): Instant | null {
     const due = this.#due.next()
-    return this.#suspects.size === 0 || this.#settlesAt === null ? due : Math.min(this.#settlesAt, due ?? Infinity)
+    const next = this.#suspects[0]!.size > 0 ? 0 : this.#suspects[1]!.size > 0 ? 1 : undefined
+    if (next === undefined || !Number.isFinite(this.#reachedAt)) return due
+    return Math.min(this.#reachedAt + REPEATS_MS[next], due ?? Number.POSITIVE_INFINITY)
   }
 
   check(): void {
@@ -223,19 +230,33 @@ export class Probes {
       if (attempt === 0) assert(this.#due.at(id) !== undefined, 'a check without an attempt has a timer')
       else assert(this.#inFlight.get(attempt) === id, 'the result of an attempt finds its check')
     }
-    for (const id of this.#earlyQueue) assert(schedules.get(id)?.attempt === 0, 'a check has one attempt at a time')
-    for (const id of this.#suspects) assert(schedules.get(id)?.attempt === 0, 'any attempt ends a suspicion')
+    for (const id of this.#earlyQueue.waiting())
+      assert(schedules.get(id)?.attempt === 0, 'a check has one attempt at a time')
+    for (const id of this.#suspects.flatMap((ids) => [...ids]))
+      assert(schedules.get(id)?.attempt === 0, 'any attempt ends a suspicion')
     for (const id of this.#early.keys()) assert(schedules.get(id)?.attempt, 'an early attempt is in flight')
   }
 
-  #hasSettled(now: Instant): boolean {
-    return this.#settlesAt !== null && now >= this.#settlesAt
+  /** A check that keeps its status is in no hurry, and must not lose it to the load of the other early attempts. */
+  #queueEarly(id: string, { isVerifying, probe }: Schedule): void {
+    this.#earlyQueue.add(id, isVerifying ? id : `\0${targetOf(probe)}`)
+  }
+
+  /** Call when an early attempt has not passed. @returns false if that is final */
+  #planRepeat(now: Instant, id: string, schedule: Schedule, { output }: ProbeResult): boolean {
+    const { earlyFailures } = schedule
+    if (earlyFailures === undefined) return false
+    schedule.earlyFailures = earlyFailures + 1
+    const isLate = now >= this.#reachedAt + REPEATS_MS[1]
+    if (earlyFailures > 0 && (isLate || NOBODY_LISTENS.test(output))) return false
+    this.#suspects[Math.min(earlyFailures, 1)]!.add(id)
+    return true
   }
 
   #attempt(id: string): void {
     const schedule = this.#schedules.get(id)!
-    this.#suspects.delete(id)
-    this.#earlyQueue.delete(id)
+    for (const suspects of this.#suspects) suspects.delete(id)
+    if (this.#earlyQueue.has(id)) this.#earlyQueue.delete(id)
     schedule.attempt = this.#attempts.next++
     this.#inFlight.set(schedule.attempt, id)
     this.#context.emit({ kind: 'probe', attempt: schedule.attempt, check: id, probe: schedule.probe })

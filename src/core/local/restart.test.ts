@@ -78,26 +78,56 @@ suite('local: a restored check', () => {
     }
   })
 
+  const REFUSED = 'dial tcp 127.0.0.1:80: connect: connection refused'
   const RARE = { ...HTTP, Interval: 3600e9 }
   const restarted = (run: Partial<CheckSettings> = RARE) => running(run).restart().step({ kind: 'start' })
 
   test('of a dead instance is critical a second after a short restart, whatever its interval', () => {
     for (const isSynced of [false, true]) {
       const agent = isSynced ? restarted().settle() : restarted()
-      agent.probe('app', 'critical')
+      agent.probe('app', 'critical', REFUSED)
       assert.equal(statusOf(agent), 'passing')
-      agent.probe('app', 'critical')
+      agent.probe('app', 'critical', REFUSED)
       assert.deepEqual([statusOf(agent), agent.now], ['critical', 1_000])
       agent.probe('app', 'passing')
       assert.ok(agent.now > 1_000 && agent.now < 3600e3, 'its regular attempt keeps its time')
     }
   })
 
-  test('of a hanging instance is critical after one timeout', () => {
+  test('of a hanging instance is critical after two timeouts', () => {
     const agent = restarted().settle()
-    agent.now += 10_000
-    agent.probe('app', 'critical')
-    assert.deepEqual([statusOf(agent), agent.now], ['critical', 10_000])
+    for (const status of ['passing', 'critical']) {
+      agent.step({ kind: 'tick' }).now += 10_000
+      agent.probe('app', 'critical')
+      assert.equal(statusOf(agent), status)
+    }
+    assert.equal(agent.now, 20_000)
+  })
+
+  test('of a service that responds has ten seconds to notice that its agent is back', () => {
+    for (const last of ['passing', 'critical'] as const) {
+      const agent = restarted().settle()
+      agent.probe('app', 'critical')
+      agent.probe('app', 'critical')
+      assert.deepEqual([statusOf(agent), agent.now], ['passing', 1_000])
+      agent.probe('app', last)
+      assert.deepEqual([statusOf(agent), agent.now], [last, 10_000])
+    }
+  })
+
+  test('does not overload a server that it shares with others', () => {
+    const at = (port: number, i: number) =>
+      checkRegistration(`${port}-${i}`, { ...RARE, HTTP: `http://127.0.0.1:${port}/${i}` })
+    const definitions = { checks: [1, 2, 3].flatMap((i) => [at(80, i), at(81, i)]) }
+    const agent = new Harness()
+      .restart(definitions)
+      .step({ kind: 'start' })
+      .settle()
+      .restart(definitions)
+      .step({ kind: 'start' })
+    assert.deepEqual([...agent.probes.keys()], ['80-1', '81-1'])
+    agent.probe('80-1', 'passing')
+    assert.deepEqual([...agent.probes.keys()], ['81-1', '80-2'])
   })
 
   test('that needs the cluster is not failed by a restart, however long the agent takes to reach its servers', () => {
@@ -130,7 +160,7 @@ suite('local: a restored check', () => {
 
   test('is repeated 32 at a time', () => {
     const ids = Array.from({ length: 100 }, (_, i) => `c${i}`)
-    const checks = ids.map((id) => checkRegistration(id, { ...HTTP, Interval: 1e15 }))
+    const checks = ids.map((id, i) => checkRegistration(id, { HTTP: `http://127.0.0.1:${1000 + i}/`, Interval: 1e15 }))
     const agent = new Harness().restart({ checks }).step({ kind: 'start' }).settle()
     for (const id of ids) agent.probe(id, 'critical')
     agent.probe('c0', 'critical')
@@ -215,7 +245,7 @@ suite('local: a restored check', () => {
 
   test('runs at once, 32 at a time, and then at its own time within the interval', () => {
     const ids = Array.from({ length: 100 }, (_, i) => `c${i}`)
-    const checks = ids.map((id) => checkRegistration(id, HTTP))
+    const checks = ids.map((id, i) => checkRegistration(id, { ...HTTP, HTTP: `http://127.0.0.1:${1000 + i}/` }))
     const agent = new Harness().restart({ checks }).step({ kind: 'start' })
     for (const [i, id] of ids.entries()) {
       assert.equal(agent.probes.size, Math.min(32, ids.length - i))
