@@ -2,6 +2,7 @@
 import { userInfo } from 'node:os'
 import { ApiError, type Consul, type Drain } from '../../api/index.ts'
 import { mapRequests } from '../../base/requests.ts'
+import { unnumberedAuthor } from '../../model/catalog/drain.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, group, type Io } from '../command.ts'
 import { boolFlag, FORMAT, formatProblem, stringFlag } from '../flag-kinds.ts'
@@ -105,7 +106,7 @@ const STOPS_AT_ONCE = 32
 
 const stop = command({
   usage: 'consul drain stop [options] [DRAIN_ID...]',
-  about: `Stops the drains with these IDs, or one drain of each instance or node that the options select: your newest, or else the newest. The health checks decide again once a target has no drain left. A unique prefix of an ID is accepted.
+  about: `Stops the drains with these IDs, or your own newest drain of each instance or node that the options select. The health checks decide again once a target has no drain left. A unique prefix of an ID is accepted.
 
     $ consul drain stop 5f0c1a9e
     $ consul drain stop -service=web -node=app-1
@@ -113,6 +114,7 @@ const stop = command({
   flags: [
     ...HTTP_FLAGS,
     boolFlag('all', 'Stop all drains of the selected instances or node, whoever started them.'),
+    stringFlag('author', 'Whose drains the options select. Defaults to the name of your user account.'),
     stringFlag('id', 'Select the drains of the instances with this service ID. Requires -service or -node.'),
     stringFlag('node', 'Select the drains of the instances on this node or, without -service and -id, of the node.'),
     stringFlag('service', 'Select the drains of the instances of this service.'),
@@ -126,23 +128,36 @@ const stop = command({
     return withAgent(io, flags, 'Error stopping the drain', async (consul) => {
       const { value: all } = await consul.drains.list()
       const selected = all.filter(selectedBy(flags))
-      const stopped = flags.all ? selected : onePerTarget(selected, accountName(io))
-      const ids = hasSelection ? stopped.map(({ ID }) => ID) : args.map((id) => fullId(id, all))
-      if (ids.length === 0) return fail(io, NO_DRAIN)
-      return stopAll(io, consul, ids, all)
+      if (!hasSelection)
+        return stopAll(
+          io,
+          consul,
+          args.map((id) => fullId(id, all)),
+          all,
+        )
+      const stopped = flags.all ? selected : newestOf(flags.author ?? accountName(io), selected)
+      if (stopped.length === 0) return fail(io, selected[0] ? listed(io, notOwn(selected[0])) : NO_DRAIN)
+      return stopAll(
+        io,
+        consul,
+        stopped.map(({ ID }) => ID),
+        all,
+      )
     })
   },
 })
 
 /** The end of a deployment must not end the drain that somebody else has started for a bad disk. */
-function onePerTarget(drains: readonly Drain[], author: string): Drain[] {
-  const isOwn = ({ Author }: Drain) => Number(Author === author)
-  const ranked = drains.toSorted((a, b) => isOwn(a) - isOwn(b) || Date.parse(a.StartedAt) - Date.parse(b.StartedAt))
-  const best = new Set(
-    new Map(ranked.map((each) => [keyOf(each.Node, each.ServiceName, each.ServiceID), each])).values(),
-  )
-  return drains.filter((each) => best.has(each))
+function newestOf(author: string, drains: readonly Drain[]): Drain[] {
+  const own = drains.filter(({ Author }) => Author === author || unnumberedAuthor(Author) === author)
+  const ranked = own.toSorted((a, b) => Date.parse(a.StartedAt) - Date.parse(b.StartedAt))
+  const newest = new Map(ranked.map((each) => [keyOf(each.Node, each.ServiceName, each.ServiceID), each]))
+  const chosen = new Set(newest.values())
+  return own.filter((each) => chosen.has(each))
 }
+
+const notOwn = (drain: Drain) =>
+  `No drain of yours matches. ${targetOf(drain)} is drained by ${drain.Author || 'an unnamed author'} (${drain.ID}): ${drain.Reason}. To stop it, give its ID, -author or -all.`
 
 async function stopAll(io: Io, { drains }: Consul, ids: readonly string[], all: readonly Drain[]): Promise<number> {
   let code = 0

@@ -172,7 +172,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'unsynced-reports': {},
   'unsynced-causes': {},
   'template-conditions': { 'prepared-queries': queryUse },
-  'separate-drains': {},
   'session-creators': {},
   'check-updates': {},
   'acl-cas': {},

@@ -8,7 +8,7 @@
  * pending, and the condition of a check-and-set (acl/cas.ts) could be outdated when its command is applied. So do those
  * that take the same name or secret, and a token or role waits for the objects that it links. So do writes of one
  * instance on the shared node (catalog/shared-node.ts), whose commands copy parts of its stored rows, such as the
- * status of a check.
+ * status of a check, and new drains of one target, whose authors must differ.
  */
 import type { AclToken } from '../../model/acl/acl.ts'
 import type { Node, NodeService } from '../../model/catalog/catalog.ts'
@@ -59,6 +59,8 @@ export function writeScope(txn: ReadTxn, command: Command, sharedNode?: string):
     }
     case 'Txn':
       for (const op of command.body.Ops ?? []) scope.operation(op)
+      for (const { Node, ServiceID } of command.body.Drains?.Start ?? [])
+        scope.add(`drains\0${serviceKey(Node, ServiceID)}`, true)
       break
     case 'Session':
       if (command.body.Op === 'create') scope.node(command.body.Session.Node, false)

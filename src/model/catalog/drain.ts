@@ -48,8 +48,6 @@ export interface DrainCommand {
   Start: StoredDrain[]
   /** Starts them even if a service loses its last healthy instance. */
   Force: boolean
-  /** A drain replaces only one that it renews. Otherwise it replaces any with its author and token, as in 0.7.0. */
-  KeepsOthers?: boolean
   Stop: StoredDrain[]
 }
 
@@ -112,6 +110,11 @@ export interface DrainMethods {
   'Drain.Stop': { args: DrainStopRequest; reply: { Found: boolean } }
   'Drain.List': { args: DrainListRequest; reply: IndexedDrains }
 }
+
+/** Tells apart the drains that one author has on a target: `root`, `root (2)`. */
+export const numberedAuthor = (author: string, number: number) =>
+  number === 1 ? author : `${author} (${number})`.trimStart()
+export const unnumberedAuthor = (author: string) => author.replace(/(?:^| )\(\d+\)$/, '')
 
 /** @returns what is wrong with the order, if anything */
 export function drainOrderError(order: DrainOrder): string | undefined {

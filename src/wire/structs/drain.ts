@@ -9,7 +9,7 @@ import type {
   ListedDrain,
   StoredDrain,
 } from '../../model/catalog/drain.ts'
-import { bool, type Codec, filled, int, list, sparse, struct, text, WRITE_REQUEST } from '../schema.ts'
+import { bool, type Codec, filled, int, list, struct, text, WRITE_REQUEST } from '../schema.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 
 const listOf = <T>(element: Codec<T>) => filled(list(element), (): T[] => [])
@@ -18,12 +18,7 @@ const STORED = { ...COMMON, ID: text, AccessorID: text, StartedAt: int, EndsAt: 
 const stored = listOf(struct<StoredDrain>(STORED))
 const listed = listOf(struct<ListedDrain>({ ...STORED, Registered: bool }))
 
-export const drainCommand = struct<DrainCommand>({
-  Start: stored,
-  Force: bool,
-  KeepsOthers: sparse(bool),
-  Stop: stored,
-})
+export const drainCommand = struct<DrainCommand>({ Start: stored, Force: bool, Stop: stored })
 
 export const DRAIN_CODECS = {
   'Drain.Start': {

@@ -44,7 +44,6 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'unsynced-reports': NEGOTIATED,
   'unsynced-causes': NEGOTIATED,
   'template-conditions': { stored: 'this Consul may be unable to load them, so delete them' },
-  'separate-drains': NEGOTIATED,
   'session-creators': { notStored: 'Consul drops the field, and the sessions keep working' },
   'check-updates': NEGOTIATED,
   'acl-cas': IN_REQUESTS,

@@ -189,8 +189,15 @@ suite('a drain', () => {
     start({ ...WEB_A, Author: 'root', Reason: 'deployment' })
     start({ ...WEB_A, Duration: HOUR })
     start({ ...WEB_A, Duration: 2 * HOUR })
+    start({ ...WEB_A, Author: 'root', Reason: 'deployment', Duration: HOUR })
     const shown = list().map(({ Author, Reason, EndsAt }) => `${Author}: ${Reason}${EndsAt ? ', ends' : ''}`)
-    const expected = [': bad disk', ': bad disk, ends', 'ann: bad disk, ends', 'root: bad disk', 'root: deployment']
+    const expected = [
+      '(2): bad disk, ends',
+      ': bad disk',
+      'ann: bad disk, ends',
+      'root (2): deployment, ends',
+      'root: bad disk',
+    ]
     assert.deepEqual(shown.sort(), expected)
   })
 

@@ -11,7 +11,9 @@ import {
   type DrainTarget,
   drainOrderError,
   type ListedDrain,
+  numberedAuthor,
   type StoredDrain,
+  unnumberedAuthor,
 } from '../../../model/catalog/drain.ts'
 import type { Command } from '../../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../../model/txn.ts'
@@ -20,6 +22,7 @@ import { maySeeCallers } from '../../acl/callers.ts'
 import { untracked } from '../../acl/denial-tracker.ts'
 import {
   checksOfDrain,
+  drainsOf,
   findDrain,
   isInEffect,
   nodeDrainsIndex,
@@ -48,10 +51,9 @@ export const drainMethods = {
       const EndsAt = Duration === 0 ? 0 : StartedAt + Math.ceil(Duration / NANOS_PER_MS)
       const common = { Reason, Author, AccessorID: authorizer.accessor ?? '', StartedAt, EndsAt }
       const targets = selectTargets(txn, args, authorizer)
-      const Start = targets.map((target) => ({ ID: args.DryRun ? '' : env.uuid(), ...target, ...common }))
+      const Start = targets.map((target) => apart(txn, { ID: args.DryRun ? '' : env.uuid(), ...target, ...common }))
       if (Start.length > 0 && !args.DryRun) {
-        const KeepsOthers = env.featureRefusal?.({ feature: 'separate-drains' }) === undefined
-        const Drains = { Start, Force, KeepsOthers, Stop: [] }
+        const Drains = { Start, Force, Stop: [] }
         return { command: { type: 'Txn', body: { Datacenter: env.datacenter, Ops: null, Drains } } }
       }
       const endangered = runToEnd(lastHealthy(txn, targets, new SliceCounter()))
@@ -99,6 +101,30 @@ export const drainMethods = {
     return { Index, Drains }
   }),
 } satisfies Partial<MethodTable>
+
+/**
+ * Applying a drain replaces one with its author and token. So it takes the author of the drain that it renews, or else
+ * one that the target does not have yet.
+ */
+function apart(txn: ReadTxn, drain: StoredDrain): StoredDrain {
+  const others = drainsOf(txn, drain).filter(({ AccessorID }) => AccessorID === drain.AccessorID)
+  let Author = others.find((other) => renews(drain, other))?.Author
+  for (let number = 1; Author === undefined; number++) {
+    const candidate = numberedAuthor(drain.Author, number)
+    if (others.every((other) => other.Author !== candidate)) Author = candidate
+  }
+  return { ...drain, Author }
+}
+
+/**
+ * People and scripts share accounts and tokens, so only the reason shows that a drain is the same. One without an author
+ * could be anybody's, and is never shortened.
+ */
+function renews(drain: StoredDrain, other: StoredDrain): boolean {
+  const endOf = ({ EndsAt }: StoredDrain) => EndsAt || Number.POSITIVE_INFINITY
+  const isSameAuthor = drain.Author === other.Author || drain.Author === unnumberedAuthor(other.Author)
+  return isSameAuthor && drain.Reason === other.Reason && (drain.Author !== '' || endOf(drain) >= endOf(other))
+}
 
 /** The operations repeat the deletion of the checks, for a server that does not know drains. */
 export function stopCommand(txn: ReadTxn, Datacenter: string, Stop: StoredDrain[]): Command {

@@ -31,10 +31,9 @@ export function* applyDrains(txn: WriteTxn, index: Index, command: DrainCommand)
     return { kind: 'txn', response: { Results: null, Errors }, isUnmet: true }
   }
   for (const drain of command.Start) {
-    for (const other of drainsOf(txn, drain)) {
-      const isSameCaller = other.Author === drain.Author && other.AccessorID === drain.AccessorID
-      if (isSameCaller && (!command.KeepsOthers || renews(drain, other))) yield* stop(txn, index, other)
-    }
+    // Only its own author replaces a drain, so that nobody shortens that of another by accident.
+    for (const other of drainsOf(txn, drain))
+      if (other.Author === drain.Author && other.AccessorID === drain.AccessorID) yield* stop(txn, index, other)
     if (drainsOf(txn, drain).length >= DRAINS_PER_TARGET_MAX)
       return tooMany(`one instance or node can have ${DRAINS_PER_TARGET_MAX}`)
     putDrain(txn, index, drain)
@@ -48,15 +47,6 @@ export function* applyDrains(txn: WriteTxn, index: Index, command: DrainCommand)
     if (txn.slice.full()) yield
   }
   return undefined
-}
-
-/**
- * People and scripts share accounts and tokens, so only the reason shows that a drain is the same. One without an author
- * could be anybody's, and is never shortened.
- */
-function renews(drain: StoredDrain, other: StoredDrain): boolean {
-  const endOf = ({ EndsAt }: StoredDrain) => EndsAt || Number.POSITIVE_INFINITY
-  return drain.Reason === other.Reason && (drain.Author !== '' || endOf(drain) >= endOf(other))
 }
 
 function tooMany(limit: string): Result {
