@@ -7,7 +7,7 @@ import type { Consul } from '../api/index.ts'
 import { ignoreError } from '../base/ignore-error.ts'
 import type { Millis } from '../base/text/units.ts'
 import { CLUSTER_TAG, DATA_TAG, type IdentityRecord, idsDiffer, parseId } from '../model/cluster/identity.ts'
-import { isYes, readAnswer } from './ask.ts'
+import { isBackgroundJob, isYes, readAnswer } from './ask.ts'
 import type { Io } from './command.ts'
 import { boolFlag } from './flag-kinds.ts'
 
@@ -31,9 +31,10 @@ export interface Confirmation {
   ask(question: string): Promise<string | undefined>
 }
 
-/** @returns undefined unless all standard streams are terminals, and the archive can be read again */
+/** @returns undefined unless it runs in the foreground of a terminal, and the archive can be read again */
 export function confirmationAt(io: Io, reopen: Confirmation['reopen'] | undefined): Confirmation | undefined {
-  if (reopen === undefined || !io.isTerminal || io.status === undefined || !isatty(0)) return undefined
+  if (reopen === undefined || !io.isTerminal || io.status === undefined || !isatty(0) || isBackgroundJob())
+    return undefined
   function ask(question: string): Promise<string | undefined> {
     io.outBytes(Buffer.from(question))
     return readAnswer(ANSWER_TIMEOUT_MS)
