@@ -237,12 +237,20 @@ test('an export hides the keys that evidently hold a secret, unless it is to hav
     'db/url': 'postgres://shop:hunter2@db/shop',
     'spring/data': 'server:\n  port: 80\ndatasource:\n  password: hunter2\n',
     'stripe.json': '{"apiKey": "hunter2"}',
+    'a/password': '$hunter2!',
+    'b/password': '#hunter2',
+    'c/secret': '/hunter2+K7',
+    'd/data': 'password: "%hunter2"\n',
+    'rails/secret_key_base': 'hunter2',
     tls: '-----BEGIN EC PRIVATE KEY-----\nhunter2',
   }
   const plain = {
     'ui/password-length': 'twelve',
     'db/use-token': 'true',
     'spring/other': 'token:\n  ttl: 5m\npassword: \x24{DB_PASSWORD}\ntoken-url: https://id:8443/token\n',
+    'e/password': '/run/secrets/db',
+    'f/token': '{{ env "TOKEN" }}',
+    'g/data': 'password=$DB_PASSWORD\nsecret: |\n',
     repository: 'ssh://git@example.com:22/a',
   }
   const keys = Object.entries({ ...secret, ...plain }).map(([name, text]) => ({

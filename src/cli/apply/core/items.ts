@@ -97,7 +97,20 @@ export function titleOf({ kind, name }: Item): string {
   return `${kind} ${kind === 'binding-rule' ? escapeText(name) : showKey(name)}`
 }
 
-export const hasPrefix = (key: string, prefixes: readonly string[]) => prefixes.some((each) => key.startsWith(each))
+/** An export lists each key that looks like a secret, so there can be as many prefixes as keys. */
+const prefixIndexes = new WeakMap<readonly string[], { count: number; all: Set<string>; lengths: number[] }>()
+
+export function hasPrefix(key: string, prefixes: readonly string[]): boolean {
+  let index = prefixIndexes.get(prefixes)
+  // A plan appends to its list.
+  if (index?.count !== prefixes.length) {
+    const lengths = [...new Set(prefixes.map(({ length }) => length))]
+    index = { count: prefixes.length, all: new Set(prefixes), lengths }
+    prefixIndexes.set(prefixes, index)
+  }
+  const { all, lengths } = index
+  return lengths.some((length) => all.has(key.slice(0, length)))
+}
 
 export function isSame(a: Item, b: Item): boolean {
   if (a.kind === 'key' && b.kind === 'key') return a.flags === b.flags && Buffer.compare(a.value, b.value) === 0
