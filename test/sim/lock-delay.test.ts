@@ -74,3 +74,22 @@ for (const [name, ofServers] of Object.entries({ log: {}, snapshot: SNAPSHOTS })
       assert.ok(dc.world.now - endedAt >= 60_000, `acquired after ${dc.world.now - endedAt} ms`)
     }))
 }
+
+test('another team cannot end a session behind its pending lock', () =>
+  inDatacenter(3, async (dc) => {
+    const tokenOf = async (Name: string) => {
+      const Rules = `session_prefix "" { policy = "write" }\nkey_prefix "${Name}/" { policy = "write" }`
+      await dc.json('PUT /v1/acl/policy', { Name, Rules })
+      return (await dc.json<{ SecretID: string }>('PUT /v1/acl/token', { Policies: [{ Name }] })).SecretID
+    }
+    const [pay, shop] = [{ token: await tokenOf('pay') }, { token: await tokenOf('shop') }]
+    await dc.json('PUT /v1/catalog/register', NODE)
+    for (let delay = 0; delay < 10; delay++) {
+      const { ID } = JSON.parse((await dc.send('PUT /v1/session/create', { Node: 'n', NodeChecks: [] }, pay)).slice(4))
+      const [locked, ended] = await Promise.all([
+        dc.send(`PUT /v1/kv/pay/${delay}?acquire=${ID}`, '', pay),
+        dc.sleep(delay / 2).then(() => dc.send(`PUT /v1/session/destroy/${ID}`, '', shop)),
+      ])
+      assert.notEqual(locked.startsWith('200 true'), ended.startsWith('200'), `${locked}, ${ended}`)
+    }
+  }))

@@ -1,12 +1,15 @@
 /**
  * Makes a lock wait for the pending commands that could turn it into a takeover within a lock delay; it is then checked
  * again (core/methods/kv/contested-locks.ts). Which commands end a session is never predicted: the store tries them
- * out. All other writes stay pipelined.
+ * out. The end of another token's session waits for that session's locks, since its authorization depends on them. All
+ * other writes stay pipelined.
  */
 
 import { InFlightMap, InFlightSet } from '../../base/data/in-flight.ts'
 import type { Index } from '../../base/text/units.ts'
 import { contestedKeys, isRival, type Lock, locksOf } from '../../core/methods/kv/contested-locks.ts'
+import { sessionsEndedByOthers } from '../../core/methods/kv/session-end.ts'
+import { sessionKey } from '../../core/store/engine/tables.ts'
 import { takesDelayedKey } from '../../core/store/kv/lock-delays.ts'
 import { needsRollback } from '../../core/store/sliced-write.ts'
 import type { Store } from '../../core/store/store.ts'
@@ -24,6 +27,8 @@ export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applie
   const pending = new InFlightSet<Pending>()
   /** By key and session, the last pending lock. Until it is applied, the key's holder is unknown. */
   const locking = new InFlightMap<string, Map<string, Pending>>()
+  /** By session, its last pending lock. */
+  const lastLocks = new InFlightMap<string, Pending>()
   /** A command leaves `pending` a few microtasks after its commit. Meanwhile these two differ. */
   let committedIndex: Index = 0
   let settledIndex: Index = 0
@@ -66,6 +71,7 @@ export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applie
           const sessions = locking.get(Key)
           if (sessions?.get(Session) === entry) sessions.delete(Session)
           if (sessions?.size === 0) locking.delete(Key)
+          if (lastLocks.get(sessionKey(Session)) === entry) lastLocks.delete(sessionKey(Session))
         }
       }
       const settled = outcome.then(
@@ -75,14 +81,19 @@ export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applie
       const entry: Pending = { command, settled }
       if (pending.size === 0) settledIndex = committedIndex
       pending.add(entry)
-      for (const { Key, Session } of locks) locking.set(Key, (locking.get(Key) ?? new Map()).set(Session, entry))
+      for (const { Key, Session } of locks) {
+        locking.set(Key, (locking.get(Key) ?? new Map()).set(Session, entry))
+        lastLocks.set(sessionKey(Session), entry)
+      }
       return outcome
     },
 
     conflict(command) {
-      const locks = locksOf(command)
-      if (locks.length === 0) return undefined
       let conflict: Promise<void> | undefined
+      if (lastLocks.size > 0)
+        for (const id of sessionsEndedByOthers(command)) conflict ??= lastLocks.get(sessionKey(id))?.settled
+      const locks = locksOf(command)
+      if (locks.length === 0) return conflict
       for (const lock of locks) conflict ??= pendingRival(lock)
       return conflict ?? pendingInvalidation(command)
     },

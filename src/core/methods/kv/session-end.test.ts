@@ -6,7 +6,7 @@ import type { AclPolicy } from '../../../model/acl/acl.ts'
 import { NO_TXN_OP } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { makeCompiler } from '../../acl/compile.ts'
-import { sampleEntry } from '../../store/testing/samples.ts'
+import { sampleEntry, sampleQuery } from '../../store/testing/samples.ts'
 
 const token = (accessor: string, rules: string) =>
   makeCompiler('deny')(
@@ -37,7 +37,7 @@ function setup(creator: Authorizer | undefined) {
       if (Errors) throw new Error(Errors[0]!.What)
     },
   }
-  return { lock, ways, exists: () => cluster.call('Session.Get', { SessionID: ID }).Sessions !== null }
+  return { cluster, ID, lock, ways, exists: () => cluster.call('Session.Get', { SessionID: ID }).Sessions !== null }
 }
 
 for (const way of ['directly', 'in a transaction'] as const) {
@@ -64,3 +64,11 @@ for (const way of ['directly', 'in a transaction'] as const) {
     assert.ok(!exists())
   })
 }
+
+test("ending another's session needs the right to delete its named queries", () => {
+  const { cluster, ID, ways } = setup(PAY)
+  const Query = sampleQuery('', 'pay-db', { Session: ID })
+  cluster.call('PreparedQuery.Apply', { Op: 'create', Query })
+  assert.throws(() => ways.directly(token('other', keys('pay/'))), /'query:write'.* holds that query/)
+  ways.directly(token('successor', `${keys('pay/')}query "pay-db" { policy = "write" }`))
+})

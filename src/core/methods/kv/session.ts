@@ -36,12 +36,14 @@ export const sessionMethods = {
         case 'destroy': {
           const { ID } = args.Session
           if (ID === '') throw refused('Must provide ID')
+          let Session = args.Session
           if (!authorizer.all) {
             const session = sessionGet(txn, ID).Sessions?.[0]
             if (session === undefined) return { response: '' }
-            authorizeSessionEnd(txn, session, authorizer)
+            // The creator in the command makes it wait for the session's pending locks: see `sessionsEndedByOthers`.
+            if (authorizeSessionEnd(txn, session, authorizer)) Session = { ...Session, Creator: session.Creator! }
           }
-          return { command: { type: 'Session', body: { ...args, Session: withBehavior(args.Session) } } }
+          return { command: { type: 'Session', body: { ...args, Session: withBehavior(Session) } } }
         }
         default:
           throw refused(`Invalid Session operation '${String((args as { Op: unknown }).Op)}'`)
