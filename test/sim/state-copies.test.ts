@@ -69,6 +69,12 @@ for (const [request, content] of [
       assert.deepEqual([await dc.send('GET /v1/kv/precious?raw'), await count()], ['404', 1])
       await restore(dc.client, (await copiesOf(dc.servers[0]!, 'before-wipe'))[0]!)
       assert.equal(await dc.send('GET /v1/kv/precious?raw'), '200 value')
+      for (const Key of ['second', 'third']) {
+        await dc.json(`PUT /v1/kv/${Key}`, 'value')
+        await dc.json(request, content)
+        await dc.sleep(1000)
+      }
+      assert.equal(await count(), 3)
     }))
 }
 

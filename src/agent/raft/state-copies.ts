@@ -20,8 +20,10 @@ const FIRST_KEPT = 3
 const RECENT_MS: Millis = 30 * 86_400_000
 /** A copy is of an immutable view, so after this time it is finished while the state is being replaced. */
 const WAIT_MS_MAX: Millis = 30_000
-/** The kinds of replicated data start at about the same time, and share a copy. So do the wipes of a test suite. */
+/** The kinds of replicated data start at about the same time, and share a copy. */
 const SHARED_MS: Millis = 60_000
+/** Each copy that is being written retains a state in memory. */
+const WRITING_MAX = 2
 /** A copy must leave space for the server's own snapshots, and for its log to grow. */
 const spaceNeeded = (stateBytes: number) => 3 * stateBytes + (16 << 20)
 
@@ -35,7 +37,9 @@ export class StateCopies {
   readonly #deps: StateCopiesDeps
   readonly #log: Log
   readonly #writing = new Set<Promise<unknown>>()
-  readonly #shared = new Map<Occasion, { copy: Promise<unknown>; until: Instant }>()
+  /** A copy that is being written is not listed yet. */
+  #lastNumber = 0
+  #replication: { copy: Promise<unknown>; until: Instant } | undefined
 
   constructor(deps: StateCopiesDeps) {
     this.#deps = deps
@@ -64,25 +68,20 @@ export class StateCopies {
    */
   async beforeReplication(what: string): Promise<void> {
     this.#log.warn('replacing local data with that of the primary datacenter', { what })
-    await this.#saveShared('replication')
+    const now = this.#deps.host.now()
+    if (this.#replication === undefined || now >= this.#replication.until)
+      this.#replication = { copy: this.#saveIfPossible('replication'), until: now + SHARED_MS }
+    await this.#replication.copy
   }
 
   /** Delays nothing: the state is captured at once, and written while the keys are deleted. */
   beforeWipe(): void {
-    void this.#saveShared('wipe')
+    if (this.#writing.size < WRITING_MAX) void this.#saveIfPossible('wipe')
+    else this.#log.warn('not saving the state before the wipe, since earlier copies are still being written')
   }
 
   async stop(): Promise<void> {
     await settledWithin(this.#deps.host, WAIT_MS_MAX, Promise.all(this.#writing))
-  }
-
-  #saveShared(occasion: Occasion): Promise<unknown> {
-    const now = this.#deps.host.now()
-    const last = this.#shared.get(occasion)
-    if (last !== undefined && now < last.until) return last.copy
-    const copy = this.#saveIfPossible(occasion)
-    this.#shared.set(occasion, { copy, until: now + SHARED_MS })
-    return copy
   }
 
   async #saveIfPossible(occasion: Occasion): Promise<string | undefined> {
@@ -109,7 +108,12 @@ export class StateCopies {
   }
 
   async #nextName(occasion: Occasion): Promise<string> {
-    return pathOf(occasion, nextSetAsideNumber(this.#deps.host.date(), await this.#list(occasion)))
+    const stored = await this.#list(occasion)
+    this.#lastNumber = nextSetAsideNumber(
+      this.#deps.host.date(),
+      [...stored, this.#lastNumber].sort((a, b) => a - b),
+    )
+    return pathOf(occasion, this.#lastNumber)
   }
 
   async #saved(occasion: Occasion, name: string): Promise<void> {
