@@ -69,9 +69,10 @@ export function literalDenial(rules: readonly Rule[]): string | undefined {
 /** @returns undefined if the rule means what it seems to */
 function intended(rule: Rule): Rule | undefined {
   const isKey = rule.resource === 'key'
-  const isPattern = rule.name.endsWith('*')
+  const wildcard = rule.name.search(/\.\*$|\*/)
+  const isPattern = wildcard >= 0
   const isPath = isKey && rule.name.startsWith('/')
-  const name = rule.name.slice(isPath ? 1 : 0, isPattern ? -1 : undefined)
+  const name = rule.name.slice(isPath ? 1 : 0, isPattern ? wildcard : undefined)
   const prefix = rule.prefix || isPattern || (isKey && rule.name.endsWith('/'))
   return name === rule.name && prefix === rule.prefix ? undefined : { ...rule, name, prefix }
 }

@@ -170,6 +170,8 @@ suite('parts of new rules that would be ignored', () => {
         /key "secret\/" matches that name literally.* key_prefix "secret\/" instead/,
       ],
       ['key_prefix "secret/*" { policy = "deny" }', /write key_prefix "secret\/" instead/],
+      ['key_prefix "apps/*/secret" { policy = "deny" }', /write key_prefix "apps\/" instead/],
+      ['service "vault.*" { policy = "deny" }', /write service_prefix "vault" instead/],
       ['key "/secret" { policy = "deny" }', /write key "secret" instead/],
       ['service "vault-*" { policy = "deny" }', /write service_prefix "vault-" instead/],
       ['namespace "default" { key "namespace" { policy = "deny" } }', /a "deny" within namespace /],
