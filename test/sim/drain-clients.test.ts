@@ -112,3 +112,11 @@ test('the first service of a drained node is out of service from the start', () 
     const byName = dc.send('GET /v1/agent/health/service/name/web?format=text')
     assert.deepEqual(await Promise.all([poll(dc, 'web-1'), byName]), ['503 maintenance', '503 maintenance'])
   }))
+
+test('concurrent drains of one author with different reasons all stay', () =>
+  inDatacenter(3, async (dc) => {
+    const order = { Node: 'absent', Author: 'root', Force: true }
+    await Promise.all(['a', 'b', 'c'].map((Reason) => dc.json('POST /v1/drains', { ...order, Reason })))
+    const authors = (await dc.json<{ Author: string }[]>('GET /v1/drains')).map(({ Author }) => Author)
+    assert.deepEqual(authors.sort(), ['root', 'root (2)', 'root (3)'])
+  }))
