@@ -288,10 +288,12 @@ export function recordsOf({ manifest }: Desired, live: Live, plan: Plan, options
   const read = [...live.items.values()].some(({ kind }) => kind === 'key')
     ? [...manifest.prefixes, ...stored.prefixes]
     : []
+  const marked = new Set([
+    ...manifest.secretPrefixes,
+    ...stored.secretPrefixes.filter((each) => !hasPrefix(each, read)),
+  ])
   const needsMark = (prefix: string, ids: readonly string[]) =>
-    manifest.secretPrefixes.includes(prefix) ||
-    (stored.secretPrefixes.includes(prefix) && !hasPrefix(prefix, read)) ||
-    ids.some((id) => id.startsWith(idOf('key', prefix)))
+    marked.has(prefix) || ids.some((id) => id.startsWith(idOf('key', prefix)))
   const scopeOf = (ids: readonly string[], existing: Live['items']) => {
     const all = [...ids, ...existing.keys()]
     const inUse = (prefix: string) => needsMark(prefix, all)
