@@ -87,7 +87,6 @@ export const FEATURES = {
   'unsynced-causes': { title: 'causes of unsynced checks', level: 14 },
   /** Consul 1.16 has them. A server without them rejects the log entry that the others apply. */
   'template-conditions': { title: 'conditions in query templates', consul: [1, 9], level: 14 },
-  /** Never refused: a new drain replaces all with its author and token instead (core/store/catalog/drains.ts). */
   /** Never refused: a session is stored without its creator instead (core/methods/kv/session-end.ts). */
   'session-creators': { title: "records of sessions' creators", level: 14 },
   /** Never refused: an agent withdraws a failing instance instead (core/local/sync-instance.ts). */

@@ -128,21 +128,10 @@ const stop = command({
     return withAgent(io, flags, 'Error stopping the drain', async (consul) => {
       const { value: all } = await consul.drains.list()
       const selected = all.filter(selectedBy(flags))
-      if (!hasSelection)
-        return stopAll(
-          io,
-          consul,
-          args.map((id) => fullId(id, all)),
-          all,
-        )
       const stopped = flags.all ? selected : newestOf(flags.author ?? accountName(io), selected)
-      if (stopped.length === 0) return fail(io, selected[0] ? listed(io, notOwn(selected[0])) : NO_DRAIN)
-      return stopAll(
-        io,
-        consul,
-        stopped.map(({ ID }) => ID),
-        all,
-      )
+      const ids = hasSelection ? stopped.map(({ ID }) => ID) : args.map((id) => fullId(id, all))
+      if (ids.length === 0) return fail(io, selected[0] ? listed(io, notOwn(selected[0])) : NO_DRAIN)
+      return stopAll(io, consul, ids, all)
     })
   },
 })

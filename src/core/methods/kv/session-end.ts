@@ -1,6 +1,6 @@
 /**
- * Who may end a session. That releases or deletes its keys and queries, so it is a write to them. Only the leader checks this, before
- * it proposes: Consul's state machine knows no such rule.
+ * Who may end a session. That releases or deletes its keys and queries, so it is a write to them. Only the leader checks
+ * this, before it proposes: Consul's state machine knows no such rule.
  */
 import type { Command } from '../../../model/command.ts'
 import { callerError } from '../../../model/errors.ts'
