@@ -15,6 +15,8 @@ const LATER_BLOCKS = ['identity', 'identity_prefix']
 /** The usual key of a comment in JSON. */
 const COMMENT = '//'
 const SHOWN_CHARS_MAX = 100
+/** That of a pattern or a regular expression, but not that of a certificate's name, such as `*.example.com`. */
+const WILDCARD = /\.\*$|\*(?!\.[\w-]{1,63}\.\w)/
 
 interface Rule {
   resource: string
@@ -53,23 +55,32 @@ export function emptyNameDenial(rules: readonly Rule[]): string | undefined {
 
 /**
  * Finds a `deny` whose name is written as a folder, a pattern or a path. Names match literally, so it would protect
- * nothing. It is accepted beside the rule that it stands for.
+ * nothing. It is accepted beside the rule that it stands for, which for a pattern must deny too. A `*` is meant
+ * literally if the name is denied both with and without `_prefix`.
  */
 export function literalDenial(rules: readonly Rule[]): string | undefined {
   const written = ({ resource, prefix, name }: Rule) => `${resource}${prefix ? '_prefix' : ''} ${quoteGo(name)}`
   const suspects = rules.filter((rule) => rule.level === 'deny' && rule.resource !== 'intention' && intended(rule))
   if (suspects.length === 0) return undefined
   const all = new Set(rules.map(written))
-  const denial = suspects.find((rule) => !all.has(written(intended(rule)!)))
+  const denials = new Set(rules.filter(({ level }) => level === 'deny').map(written))
+  const twin = (rule: Rule) => ({ ...rule, prefix: !rule.prefix })
+  const denial = suspects.find((rule) =>
+    WILDCARD.test(rule.name)
+      ? !denials.has(written(intended(rule)!)) && !denials.has(written(twin(rule)))
+      : !all.has(written(intended(rule)!)),
+  )
   if (denial === undefined) return undefined
   const shorter = (rule: Rule) => written({ ...rule, name: rule.name.slice(0, SHOWN_CHARS_MAX) })
-  return `${shorter(denial)} matches that name literally, and would deny nothing else; write ${shorter(intended(denial)!)} instead, or as well`
+  const problem = `${shorter(denial)} matches that name literally, and would deny nothing else; write ${shorter(intended(denial)!)} instead`
+  if (!WILDCARD.test(denial.name)) return `${problem}, or as well`
+  return `${problem}, or list the names. If the name does contain a "*", add ${shorter(twin(denial))} { policy = "deny" }`
 }
 
 /** @returns undefined if the rule means what it seems to */
 function intended(rule: Rule): Rule | undefined {
   const isKey = rule.resource === 'key'
-  const wildcard = rule.name.search(/\.\*$|\*/)
+  const wildcard = rule.name.search(WILDCARD)
   const isPattern = wildcard >= 0
   const isPath = isKey && rule.name.startsWith('/')
   const name = rule.name.slice(isPath ? 1 : 0, isPattern ? wildcard : undefined)
