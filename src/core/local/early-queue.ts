@@ -1,12 +1,16 @@
 /** The checks that wait for an early attempt. Those of one lane run one after the other, and the lanes side by side. */
+import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Probe } from '../../model/catalog/check-settings.ts'
+
+/** An attempt that hangs must not keep the failure of the next one unnoticed. */
+const LANE_HELD_MS_MAX: Millis = 2_000
 
 export class EarlyQueue {
   /** The waiting checks by lane. No set is empty. */
   readonly #lanes = new Map<string, Set<string>>()
   readonly #waiting = new Map<string, string>()
-  /** The lane of each check that was taken and not deleted yet. */
-  readonly #running = new Map<string, string>()
+  /** The checks that hold a lane, in the order in which they were taken. */
+  readonly #running = new Map<string, { lane: string; until: Instant }>()
 
   add(id: string, lane: string): void {
     this.delete(id)
@@ -33,14 +37,25 @@ export class EarlyQueue {
     if (others.size === 0) this.#lanes.delete(lane)
   }
 
+  tick(now: Instant): void {
+    if (this.#running.size === 0) return
+    for (const [id, { until }] of this.#running) if (until <= now) this.#running.delete(id)
+  }
+
+  /** @returns infinity if no check waits for a lane */
+  wakeAt(): Instant {
+    const first = this.#lanes.size === 0 ? undefined : this.#running.values().next().value
+    return first?.until ?? Number.POSITIVE_INFINITY
+  }
+
   /** @returns the first check of a free lane */
-  take(): string | undefined {
+  take(now: Instant): string | undefined {
     if (this.#lanes.size === 0) return undefined
-    const busy = new Set(this.#running.values())
+    const busy = new Set(Array.from(this.#running.values(), ({ lane }) => lane))
     for (const [lane, [id]] of this.#lanes) {
       if (busy.has(lane)) continue
       this.delete(id!)
-      this.#running.set(id!, lane)
+      this.#running.set(id!, { lane, until: now + LANE_HELD_MS_MAX })
       return id
     }
     return undefined

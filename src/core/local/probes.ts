@@ -23,13 +23,15 @@ const SCRIPT_TIMEOUT_MS = 30_000
 const NETWORK_TIMEOUT_MS = 10_000
 /** Maximum number of early attempts in flight. */
 const EARLY_ATTEMPTS_MAX = 32
+const NEVER = Number.POSITIVE_INFINITY
 /**
  * An early attempt that fails is repeated at these times after the agent has reached its servers. Until the last, a
  * healthy service may fail for lack of its agent: clients such as Vault and Envoy return to it only after a backoff.
  */
 const REPEATS_MS = [1_000, 10_000] as const
-/** That is no such failure, so the first repeat suffices. */
-const NOBODY_LISTENS = /connection refused/i
+/** A probe's own words for a refused connection, with the port. */
+const REFUSAL =
+  /^(?:\w+ "[^"]*": |Failed to dial to \S+ |rpc error: .{0,128}?)?(?:dial tcp|read udp) \S+(:\d+): \w+: connection refused/
 
 interface Schedule {
   probe: Probe
@@ -69,7 +71,7 @@ export class Probes {
   /** The checks that wait for each of `REPEATS_MS`. */
   readonly #suspects = REPEATS_MS.map(() => new Set<string>())
   /** When a server first responded. */
-  #reachedAt: Instant = Number.POSITIVE_INFINITY
+  #reachedAt: Instant = NEVER
   readonly #attempts: AttemptIds
 
   constructor(context: LocalContext, random: Random, attempts: AttemptIds, update: Update) {
@@ -167,7 +169,7 @@ export class Probes {
     if (schedule === undefined) return undefined
     const { successes, failures, streak } = schedule
     const repeatMs = REPEATS_MS[this.#suspects.findIndex((suspects) => suspects.has(id))]
-    const dueInMs = Math.min((this.#due.at(id) ?? now) - now, repeatMs ?? Number.POSITIVE_INFINITY)
+    const dueInMs = Math.min((this.#due.at(id) ?? now) - now, repeatMs ?? NEVER)
     return { dueInMs, successes, failures, streak }
   }
 
@@ -206,8 +208,9 @@ export class Probes {
       for (const id of suspects) this.#queueEarly(id, this.#schedules.get(id)!)
       suspects.clear()
     }
+    this.#earlyQueue.tick(now)
     while (this.#early.size < EARLY_ATTEMPTS_MAX) {
-      const id = this.#earlyQueue.take()
+      const id = this.#earlyQueue.take(now)
       if (id === undefined) break
       this.#early.set(id, this.#due.at(id)!)
       this.#due.delete(id)
@@ -216,10 +219,9 @@ export class Probes {
   }
 
   wakeAt(): Instant | null {
-    const due = this.#due.next()
-    const next = this.#suspects[0]!.size > 0 ? 0 : this.#suspects[1]!.size > 0 ? 1 : undefined
-    if (next === undefined || !Number.isFinite(this.#reachedAt)) return due
-    return Math.min(this.#reachedAt + REPEATS_MS[next], due ?? Number.POSITIVE_INFINITY)
+    const repeatMs = this.#suspects[0]!.size > 0 ? REPEATS_MS[0] : this.#suspects[1]!.size > 0 ? REPEATS_MS[1] : NEVER
+    const at = Math.min(this.#due.next() ?? NEVER, this.#reachedAt + repeatMs, this.#earlyQueue.wakeAt())
+    return at === NEVER ? null : at
   }
 
   check(): void {
@@ -248,7 +250,7 @@ export class Probes {
     if (earlyFailures === undefined) return false
     schedule.earlyFailures = earlyFailures + 1
     const isLate = now >= this.#reachedAt + REPEATS_MS[1]
-    if (earlyFailures > 0 && (isLate || NOBODY_LISTENS.test(output))) return false
+    if (earlyFailures > 0 && (isLate || nobodyListens(schedule.probe, output))) return false
     this.#suspects[Math.min(earlyFailures, 1)]!.add(id)
     return true
   }
@@ -314,6 +316,12 @@ export class Probes {
     const { settings } = this.#context
     return OutputMaxSize > 0 ? Math.min(OutputMaxSize, settings.checkOutputMaxSize) : settings.checkOutputMaxSize
   }
+}
+
+/** That is not for lack of the agent. A program or a gRPC server may pass on the same words about another port. */
+function nobodyListens(probe: Probe, output: string): boolean {
+  const port = 'args' in probe ? undefined : REFUSAL.exec(output)?.[1]
+  return port !== undefined && (probe.kind !== 'grpc' || targetOf(probe).endsWith(port))
 }
 
 /** @returns undefined if it is not an interval check */

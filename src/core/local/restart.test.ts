@@ -115,6 +115,28 @@ suite('local: a restored check', () => {
     }
   })
 
+  test('has those ten seconds also if the service quotes a refused connection of its own', () => {
+    const quoted = 'dial tcp 127.0.0.1:8500: connect: connection refused'
+    const Interval = RARE.Interval
+    for (const [run, output] of [
+      [RARE, `HTTP GET http://127.0.0.1:80/: 503 Service Unavailable Output: ${quoted}`],
+      [{ Interval, GRPC: '127.0.0.1:80' }, `rpc error: code = Unavailable desc = ${quoted}`],
+      [{ Interval, ScriptArgs: ['check'] }, quoted],
+    ] satisfies [Partial<CheckSettings>, string][]) {
+      const agent = restarted(run).settle()
+      for (let attempt = 0; attempt < 2; attempt++) agent.probe('app', 'critical', output)
+      assert.deepEqual([statusOf(agent), agent.now], ['passing', 1_000], output)
+    }
+  })
+
+  test('waits two seconds at most for a hanging check of the same server', () => {
+    const checks = [1, 2].map((i) => checkRegistration(`c${i}`, { ...RARE, HTTP: `http://127.0.0.1:80/${i}` }))
+    const agent = new Harness().restart({ checks }).step({ kind: 'start' }).settle().restart({ checks })
+    const startedAt = agent.step({ kind: 'start' }).settle().now
+    agent.probe('c2', 'passing')
+    assert.equal(agent.now - startedAt, 2_000)
+  })
+
   test('does not overload a server that it shares with others', () => {
     const at = (port: number, i: number) =>
       checkRegistration(`${port}-${i}`, { ...RARE, HTTP: `http://127.0.0.1:${port}/${i}` })
