@@ -119,6 +119,8 @@ export interface Disk {
   unqueued?: Pick<Disk, 'readFile' | 'writeFile' | 'removeFile' | 'listFiles'>
   /** Writes a snapshot archive atomically and durably, with mode 0600. With encryption, it is an encrypted backup. */
   writeArchive(name: string, archive: AsyncIterable<Uint8Array>): Promise<void>
+  /** The bytes that a file takes. Rejects if it does not exist. */
+  sizeOf(name: string): Promise<number>
   openLog(): Promise<LogDisk>
   openSnapshots(): Promise<SnapshotDisk>
   /** How full its file system is. Absent if it has none. */

@@ -1,5 +1,6 @@
 /** What a restore or a new primary datacenter replaces can be restored from a copy. */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { test } from 'node:test'
 import { Datacenter, inDatacenter, ROOT, runIn } from './agents/datacenter.ts'
 import type { Machine } from './agents/machine.ts'
@@ -52,7 +53,7 @@ test('a disk without room for the copy does not block a restore', () =>
 
 for (const [request, content] of [
   ['DELETE /v1/kv/?recurse', ''],
-  ['PUT /v1/txn', [{ KV: { Verb: 'delete-tree', Key: '' } }]],
+  ['PUT /v1/txn', Array(2).fill({ KV: { Verb: 'delete-tree', Key: '' } })],
 ] as const) {
   test(`the keys that ${request} deletes all at once are saved`, () =>
     inDatacenter(1, async (dc) => {
@@ -77,6 +78,25 @@ for (const [request, content] of [
       assert.equal(await count(), 3)
     }))
 }
+
+test('a loop of wipes does not push out the copy with the keys', () =>
+  inDatacenter(1, async (dc) => {
+    async function wipe(times: number): Promise<void> {
+      for (let i = 0; i < times; i++) {
+        await dc.json('PUT /v1/kv/scratch', 'value')
+        await dc.json('DELETE /v1/kv/?recurse')
+        await dc.sleep(1000)
+      }
+    }
+    await wipe(3)
+    const precious = randomBytes(10_000).toString('hex')
+    await dc.json('PUT /v1/kv/precious', precious)
+    await wipe(10)
+    const copies = await copiesOf(dc.servers[0]!, 'before-wipe')
+    assert.equal(copies.length, 9)
+    await restore(dc.client, copies[3]!)
+    assert.ok((await dc.send('GET /v1/kv/precious?raw')).includes(precious))
+  }))
 
 const OWN_DATA = {
   policy: ['PUT /v1/acl/policy', { Name: 'own' }, 'GET /v1/acl/policy/name/own'],

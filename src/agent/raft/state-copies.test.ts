@@ -6,7 +6,7 @@ import { surplusCopies } from './state-copies.ts'
 const DAY = 86_400_000
 const surplus = (...days: number[]) =>
   surplusCopies(
-    days.map((day) => day * DAY),
+    days.map((day) => ({ time: day * DAY, bytes: 1 })),
     days.at(-1)! * DAY,
   ).map((time) => time / DAY)
 

@@ -29,7 +29,7 @@ const spaceNeeded = (stateBytes: number) => 3 * stateBytes + (16 << 20)
 
 export interface StateCopiesDeps extends WholeStateDeps {
   host: WholeStateDeps['host'] & Pick<Host, 'wake' | 'log'>
-  disk: Pick<Disk, 'writeArchive' | 'listFiles' | 'removeFile' | 'usage'>
+  disk: Pick<Disk, 'writeArchive' | 'listFiles' | 'removeFile' | 'sizeOf' | 'usage'>
   config: { dataDir: string; dev: boolean; nodeName: string }
 }
 
@@ -119,7 +119,9 @@ export class StateCopies {
   async #saved(occasion: Occasion, name: string): Promise<void> {
     const { host, disk, config } = this.#deps
     this.#log.warn(`saved the state before the ${occasion}`, { file: `${config.dataDir}/${name}` })
-    const surplus = surplusCopies(await this.#list(occasion), host.date())
+    // A file may have been removed since it was listed.
+    const measure = async (time: WallMs) => ({ time, bytes: await disk.sizeOf(pathOf(occasion, time)).catch(() => 0) })
+    const surplus = surplusCopies(await Promise.all((await this.#list(occasion)).map(measure)), host.date())
     // The next copy tries again.
     await Promise.allSettled(surplus.map((number) => disk.removeFile(pathOf(occasion, number))))
   }
@@ -130,12 +132,17 @@ export class StateCopies {
 }
 
 /**
- * The copies to remove. The first of the recent ones stay, and the newest ones.
- * @param times when each was made, the oldest first
+ * The copies to remove. The first of the recent ones stay, and the newest ones. So does the largest between them, if it
+ * is larger than the newest: a script that repeats its mistake saves little after the first time.
+ * @param copies the oldest first
  */
-export function surplusCopies(times: readonly WallMs[], now: WallMs): WallMs[] {
-  const first = times.filter((time) => now - time < RECENT_MS).slice(0, FIRST_KEPT)
-  return times.slice(0, -NEWEST_KEPT).filter((time) => !first.includes(time))
+export function surplusCopies(copies: readonly { time: WallMs; bytes: number }[], now: WallMs): WallMs[] {
+  const older = copies.slice(0, -NEWEST_KEPT)
+  const recent = older.filter(({ time }) => now - time < RECENT_MS)
+  const candidates = [...copies.slice(-NEWEST_KEPT), ...recent.slice(FIRST_KEPT)]
+  const [largest] = candidates.sort((a, b) => b.bytes - a.bytes)
+  const kept = [...recent.slice(0, FIRST_KEPT), largest]
+  return older.filter((copy) => !kept.includes(copy)).map(({ time }) => time)
 }
 
 const folderOf = (occasion: Occasion) => `before-${occasion}`

@@ -99,6 +99,7 @@ export async function openDisk(
       appendFile: files.append,
       removeFile: files.remove,
       listFiles: files.list,
+      sizeOf: async (name) => (await stat(join(path, name))).size,
       usage: () => diskUsage(path),
       async writeArchive(name, archive) {
         const { writeArchiveFile } = await import('./archives.ts')

@@ -19,6 +19,7 @@ export function memoryDisk(): Disk {
       for await (const chunk of archive) chunks.push(chunk)
       files.set(name, Buffer.concat(chunks))
     },
+    sizeOf: async (name) => files.get(name)?.length ?? Promise.reject(new Error(`no file ${name}`)),
     removeFile: async (name) => void files.delete(name),
     listFiles: async (folder) =>
       [...files.keys()]

@@ -118,6 +118,7 @@ export function watchDisk(disk: Disk, path: string, clock: Clock, log: Log): Wat
     appendFile: (name, bytes) => change(name, false, async () => disk.appendFile(name, bytes)),
     removeFile: (name) => change(name, true, async () => disk.removeFile(name)),
     writeArchive: (name, archive) => disk.writeArchive(name, archive),
+    sizeOf: (name) => read(disk.sizeOf(name)),
     unqueued: disk,
     ...(disk.usage && { usage: disk.usage.bind(disk) }),
     openLog: async () => watchLog(await disk.openLog()),

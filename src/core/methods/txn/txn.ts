@@ -74,7 +74,7 @@ export const txnMethods = {
       const proposal = renewingLeases(txnProposal(txn, args, ops, env), ops, env)
       const contested = contestErrors(txn, proposal.command, ops, env)
       if (contested.length > 0) return { response: { Results: null, Errors: contested } }
-      for (const { KV } of ops) if (KV?.Verb === 'delete-tree' && KV.DirEnt.Key === '') reportWipe(txn, env)
+      if (ops.some(({ KV }) => KV?.Verb === 'delete-tree' && KV.DirEnt.Key === '')) reportWipe(txn, env)
       const reads = ops.filter(isRead)
       if (reads.length < 2) return proposal
       return { ...proposal, check: (current) => measureReads(current, reads, authorizer) }
