@@ -10,7 +10,7 @@ import { HTTP_FLAGS } from '../http-flags.ts'
 import { listed, printColumns, printJson } from '../terminal.ts'
 
 const NEEDS_FORCE_EXIT_CODE = 2
-const SELECTORS = ['service', 'node', 'id', 'tag'] as const
+const SELECTORS = ['service', 'node', 'id', 'tag', 'reason'] as const
 
 type Selection = { [Name in (typeof SELECTORS)[number] | 'format']?: string | undefined }
 
@@ -106,7 +106,7 @@ const STOPS_AT_ONCE = 32
 
 const stop = command({
   usage: 'consul drain stop [options] [DRAIN_ID...]',
-  about: `Stops the drains with these IDs, or your own newest drain of each instance or node that the options select. The health checks decide again once a target has no drain left. A unique prefix of an ID is accepted.
+  about: `Stops the drains with these IDs, or your own drain of each instance or node that the options select. A target that has several under your name needs -reason. The health checks decide again once a target has no drain left. A unique prefix of an ID is accepted.
 
     $ consul drain stop 5f0c1a9e
     $ consul drain stop -service=web -node=app-1
@@ -117,51 +117,67 @@ const stop = command({
     stringFlag('author', 'Whose drains the options select. Defaults to the name of your user account.'),
     stringFlag('id', 'Select the drains of the instances with this service ID. Requires -service or -node.'),
     stringFlag('node', 'Select the drains of the instances on this node or, without -service and -id, of the node.'),
+    stringFlag('reason', 'Select only the drains with this reason.'),
     stringFlag('service', 'Select the drains of the instances of this service.'),
   ],
   async run(io, flags, args) {
     const hasSelection = Boolean(flags.service || flags.node)
     const problem = usageProblem(flags, [])
     if (problem !== undefined) return fail(io, problem)
-    if (args.includes('') || (args.length === 0 ? !hasSelection : hasSelection || flags.id))
+    if (args.includes('') || (args.length === 0 ? !hasSelection : hasSelection || flags.id || flags.reason))
       return fail(io, 'Must specify either drain IDs, or -service or -node')
     return withAgent(io, flags, 'Error stopping the drain', async (consul) => {
       const { value: all } = await consul.drains.list()
+      if (!hasSelection) return stopAll(io, consul, new Set(args.map((id) => fullId(id, all))), all, [])
       const selected = all.filter(selectedBy(flags))
-      const stopped = flags.all ? selected : newestOf(flags.author ?? accountName(io), selected)
-      const ids = hasSelection ? stopped.map(({ ID }) => ID) : args.map((id) => fullId(id, all))
-      if (ids.length === 0) return fail(io, selected[0] ? listed(io, notOwn(selected[0])) : NO_DRAIN)
-      return stopAll(io, consul, ids, all)
+      const matching = selected.filter(({ Reason }) => Reason === (flags.reason ?? Reason))
+      const own = flags.all ? matching.map((each) => [each]) : ownByTarget(flags.author ?? accountName(io), matching)
+      if (own.length === 0) return fail(io, selected[0] ? listed(io, notOwn(selected[0])) : NO_DRAIN)
+      const ambiguous = own.filter((drains) => drains.length > 1)
+      for (const drains of ambiguous) io.err(listed(io, several(drains[0]!)))
+      const ids = new Set(own.flatMap((drains) => (drains.length === 1 ? drains[0]!.ID : [])))
+      return Math.max(await stopAll(io, consul, ids, all, selected), ambiguous.length > 0 ? 1 : 0)
     })
   },
 })
 
-/** The end of a deployment must not end the drain that somebody else has started for a bad disk. */
-function newestOf(author: string, drains: readonly Drain[]): Drain[] {
-  const own = drains.filter(({ Author }) => Author === author || unnumberedAuthor(Author) === author)
-  const ranked = own.toSorted((a, b) => Date.parse(a.StartedAt) - Date.parse(b.StartedAt))
-  const newest = new Map(ranked.map((each) => [keyOf(each.Node, each.ServiceName, each.ServiceID), each]))
-  const chosen = new Set(newest.values())
-  return own.filter((each) => chosen.has(each))
+/** The end of a deployment must not end the drain that somebody else has started for a bad disk, even as `root` too. */
+function ownByTarget(author: string, drains: readonly Drain[]): Drain[][] {
+  const byTarget = new Map<string, Drain[]>()
+  for (const each of drains) {
+    if (each.Author !== author && unnumberedAuthor(each.Author) !== author) continue
+    const key = keyOf(each.Node, each.ServiceName, each.ServiceID)
+    byTarget.set(key, [...(byTarget.get(key) ?? []), each])
+  }
+  return [...byTarget.values()]
 }
 
+const authorOf = ({ Author }: Drain) => Author || 'an unnamed author'
 const notOwn = (drain: Drain) =>
-  `No drain of yours matches. ${targetOf(drain)} is drained by ${drain.Author || 'an unnamed author'} (${drain.ID}): ${drain.Reason}. To stop it, give its ID, -author or -all.`
+  `No drain of yours matches. ${targetOf(drain)} is drained by ${authorOf(drain)} (${drain.ID}): ${drain.Reason}. To stop it, give its ID, -author or -all.`
+const several = (drain: Drain) =>
+  `Error: ${targetOf(drain)} has several drains by ${authorOf(drain)}. Choose one by its ID or -reason, or give -all.`
 
-async function stopAll(io: Io, { drains }: Consul, ids: readonly string[], all: readonly Drain[]): Promise<number> {
+/** @param selected those of them that stay get a warning */
+async function stopAll(
+  io: Io,
+  { drains }: Consul,
+  wanted: ReadonlySet<string>,
+  all: readonly Drain[],
+  selected: readonly Drain[],
+): Promise<number> {
   let code = 0
   const byId = new Map(all.map((each) => [each.ID, each]))
-  const wanted = new Set(ids)
   async function stopOne(id: string): Promise<void> {
     const known = byId.get(id)
     if (await drains.stop(id)) io.out(listed(io, `Stopped drain ${id}${known ? ` of ${targetOf(known)}` : ''}`))
     else code = fail(io, `No drain has the ID ${JSON.stringify(id)}. It may have ended already. ${PREFIX_HINT}`)
   }
   // A few drains are stopped in order, and many share the servers' disk writes.
-  await mapRequests([...wanted], stopOne, Math.min(Math.ceil(wanted.size / 10), STOPS_AT_ONCE))
+  await mapRequests([...wanted], stopOne, Math.min(Math.ceil(wanted.size / 10) || 1, STOPS_AT_ONCE))
   const overlapsStopped = overlapsAny(all.filter(({ ID }) => wanted.has(ID)))
-  for (const other of all) {
-    if (wanted.has(other.ID) || !overlapsStopped(other)) continue
+  for (const other of new Set([...selected, ...all.filter(overlapsStopped)])) {
+    if (wanted.has(other.ID)) continue
     io.err(listed(io, `Warning: ${targetOf(other)} is still drained by drain ${other.ID}: ${other.Reason}`))
   }
   return code

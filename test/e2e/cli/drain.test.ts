@@ -63,7 +63,11 @@ test("a stop by selection leaves other people's drains", async () => {
   for (const terms of ['-reason=disk', '-reason=deployment', '-reason=test -author=ann', '-reason=x -author=bob'])
     await cli(`drain start ${WEB} ${terms}`)
   const left = async () => (await consul.drains.list()).value.map(({ Reason }) => Reason).sort()
-  assert.match(await cli(`drain stop ${WEB}`), /^0 Stopped drain \S+ of web on a\nWarning: .*still drained/)
+  assert.match(await cli(`drain stop ${WEB}`), /^1 .*web on a has several drains by .* -reason/)
+  assert.deepEqual(await left(), ['deployment', 'disk', 'test', 'x'])
+  const stopped = await cli(`drain stop ${WEB} -reason=deployment`)
+  assert.match(stopped, /^0 Stopped drain \S+ of web on a\nWarning: .*still drained/)
+  assert.match(await cli(`drain stop ${WEB} -reason=deployment`), /^1 No drain of yours matches/)
   assert.deepEqual(await left(), ['disk', 'test', 'x'])
   await cli(`drain stop ${WEB}`)
   assert.match(await cli(`drain stop ${WEB}`), /^1 No drain of yours matches. web on a is drained by (ann|bob) /)
@@ -71,6 +75,13 @@ test("a stop by selection leaves other people's drains", async () => {
   assert.deepEqual(await left(), ['test'])
   await cli(`drain stop ${WEB} -all`)
   assert.deepEqual(await left(), [])
+})
+
+test('a stop by selection names the instances that others have drained', async () => {
+  await cli('drain start -service=web -node=a -reason=mine')
+  await cli('drain start -service=web -node=b -reason=disk -author=bob -force')
+  assert.match(await cli('drain stop -service=web'), /^0 Stopped .* on a\nWarning: web on b is still drained/)
+  await cli('drain stop -service=web -all')
 })
 
 test('a selection that is empty, misspelled or matches nothing drains nothing', async () => {
