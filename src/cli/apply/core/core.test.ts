@@ -241,6 +241,13 @@ test('an export hides the keys that evidently hold a secret, unless it is to hav
     'b/password': '#hunter2',
     'c/secret': '/hunter2+K7',
     'd/data': 'password: "%hunter2"\n',
+    'h/comma': '{"password": ",hunter2"}',
+    'h/quote': `{"password": "'hunter2"}`,
+    'h/number': 'password: "12;hunter2"',
+    'h/block': 'api_key: >-\n  hunter2\n',
+    'h/url': 'postgres://shop:/hunt/er2@db/shop',
+    'h/unclosed/password': '$(hunter2',
+    'h/json/secret': '{"user": "shop", "value": "hunter2"}',
     'rails/secret_key_base': 'hunter2',
     tls: '-----BEGIN EC PRIVATE KEY-----\nhunter2',
   }
@@ -251,6 +258,9 @@ test('an export hides the keys that evidently hold a secret, unless it is to hav
     'e/password': '/run/secrets/db',
     'f/token': '{{ env "TOKEN" }}',
     'g/data': 'password=$DB_PASSWORD\nsecret: |\n',
+    'i/data': 'password: <your password>\ntoken: NULL\nsecret = %(db)s\napi_key: {{ vault.key }}\npasswd=""\n',
+    'i/nested': '{"secret": {"name": "db"}, "token": null, "url": "https://id:8443/users/a@b"}',
+    'i/flow': 'secret: {name: db}\npassword: \x24{A:b} # or "c"\nToken=Off;Port=5432',
     repository: 'ssh://git@example.com:22/a',
   }
   const keys = Object.entries({ ...secret, ...plain }).map(([name, text]) => ({

@@ -8,27 +8,39 @@ import type { Key } from './items.ts'
 const SECRET_NAME = '(?:passw(?:or)?d|passphrase|secret|token|(?:api|private|secret|access)[_.-]?key(?:_base)?)'
 /** A key's name ends in such a word. */
 const KEY_NAME = new RegExp(`${SECRET_NAME}$`, 'i')
-/** A setting in YAML, JSON, HCL, a properties file or a connection string. */
-const SETTING = new RegExp(String.raw`${SECRET_NAME}["']?[ \t]{0,64}[:=][ \t]{0,64}["']?([^\s"',;]{1,64})`, 'gi')
+const ASSIGNMENT = String.raw`${SECRET_NAME}["']?[ \t]{0,64}[:=][ \t]{0,64}`
+/** A setting in YAML, JSON, HCL, a properties file or a connection string: its quoted value, or the rest of its line. */
+const SETTING = new RegExp(String.raw`${ASSIGNMENT}(?="([^"\n]{0,128})|'([^'\n]{0,128})|(\S.{0,127}))`, 'gi')
+/** YAML's value on the following lines. */
+const BLOCK = new RegExp(String.raw`${ASSIGNMENT}[|>][+-]?\r?\n[ \t]{1,64}\S`, 'i')
 const PRIVATE_KEY = /-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----/
-const URL_PASSWORD = /:\/\/[^\s/:@]{0,128}:([^\s/@]{1,128})@/g
-/** A password can start with any character, so each of these needs more than one to match. */
-const NO_SECRET = new RegExp(
-  [
-    // A switch, a short number, or the start of a nested section.
-    String.raw`^(?:[Tt]rue|TRUE|[Ff]alse|FALSE|yes|no|on|off|null|[Nn]one|\d{0,4}|[|>][+-]?|[{[#]|\{\}|\[\])$`,
-    String.raw`^[{[]\s*["'{[]`,
-    // A reference to a value that is kept elsewhere.
-    String.raw`^(?:[$%#]\{|\$\(|<%|ENC\(|vault:)`,
-    String.raw`^(?:\$[A-Z_]+|%[A-Z_]+%|<[^<>]*>)$`,
-    '^/(?:etc|run|var|opt|srv|home|root|usr|mnt|tmp|secrets?|vault|config)/',
-  ].join('|'),
+const URL_PASSWORD = /:\/\/[^\s/:@[]{0,128}:(?!\d{1,5}\/)([^\s"@]{1,128})@/g
+
+/** A value that is kept elsewhere. A password can start with any character, so a bracket must be closed. */
+const REFERENCE =
+  /^(?:[$%#]\{[^}]*\}|[$%]\([^)]*\)|<%[^%]*%>|\{\{[^}]*\}\}|ENC\(|vault:|\/(?:etc|run|var|opt|srv|home|root|usr|mnt|tmp|data|secrets?|vault|config)\/)/
+/** A switch, a short number, nothing, a variable or a placeholder. */
+const WORD = [
+  String.raw`[Tt]rue|TRUE|[Ff]alse|FALSE|[Yy]es|[Nn]o|[Oo]n|[Oo]ff|[Nn]ull|NULL|[Nn]one|\d{1,4}|\{\}|\[\]`,
+  String.raw`\$(?:[A-Z]+|[A-Z]*_[A-Z_\d]*|[a-z]+_[a-z_]+)|%[A-Z_]+%|<[^<>]*>`,
+].join('|')
+const WHOLE_WORD = new RegExp(`^(?:${WORD})?$`)
+/** Without quotes, a value ends at a separator. There may be a comment or a nested section in its place. */
+const NO_BARE_SECRET = new RegExp(
+  String.raw`^(?:(?:${WORD}|[|>][+-]?|#)(?:$|[\s"',;&}\]])|[,;]|[{[]\s*(?:$|["'{[]|\w+:))`,
 )
+/** The quote has closed a text that ends in such a name. */
+const AFTER_TEXT = /^(?:\s|[,;)}\]\s]*$)/
+
+const isSecret = (value: string) => !REFERENCE.test(value) && !WHOLE_WORD.test(value)
 
 export function isLikelySecret({ name, value }: Key): boolean {
   const text = textOfFile(value)
-  if (PRIVATE_KEY.test(text) || (KEY_NAME.test(name) && !NO_SECRET.test(text.trim()))) return true
-  return [SETTING, URL_PASSWORD].some((pattern) =>
-    [...text.matchAll(pattern)].some(([, each]) => !NO_SECRET.test(each!)),
-  )
+  if (PRIVATE_KEY.test(text) || BLOCK.test(text) || (KEY_NAME.test(name) && isSecret(text.trim()))) return true
+  for (const [, password] of text.matchAll(URL_PASSWORD)) if (isSecret(password!)) return true
+  for (const [, doubleQuoted, singleQuoted, bare] of text.matchAll(SETTING)) {
+    const found = doubleQuoted ?? singleQuoted ?? bare!
+    if (isSecret(found) && !(bare === undefined ? AFTER_TEXT : NO_BARE_SECRET).test(found)) return true
+  }
+  return false
 }
