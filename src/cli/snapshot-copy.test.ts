@@ -37,6 +37,18 @@ test("only another cluster's snapshot gets a warning, and it is sent unchanged",
   assert.equal((await restore(PEERED, { id })).said, '')
 })
 
+test("another datacenter's own snapshot gets no warning", async () => {
+  const { id } = (await load(PEERED)).meta.configuration.servers[0]!
+  const raftServers = async ({ datacenter }: { datacenter: string }) => [{ ID: datacenter === 'dc2' ? id : 'another' }]
+  const consul = { agent: { members: async () => [] }, operator: { raftServers } } as unknown as Consul
+  for (const datacenter of ['dc2', 'dc3']) {
+    const lines: string[] = []
+    const io = { err: (line: string) => void lines.push(line) }
+    await buffer(await archiveToRestore(io, consul, { datacenter }, Readable.from([PEERED])))
+    assert.equal(lines.length > 0, datacenter === 'dc3')
+  }
+})
+
 test('at a terminal, a takeover needs a yes or a silence, and nothing else is asked about', async () => {
   const { id } = (await load(PEERED)).meta.configuration.servers[0]!
   async function answering(answer: string | undefined, { file = PEERED, server = 'another' } = {}) {

@@ -17,6 +17,8 @@ type Tags = Record<string, string>
 const MEMBERS_TIMEOUT_MS: Millis = 5_000
 /** A script can have a terminal too, as under `ssh -t`, and must not hang. */
 const ANSWER_TIMEOUT_MS: Millis = 60_000
+/** For reading what the terminal already holds. */
+const TYPE_AHEAD_MS: Millis = 250
 const LEFT_TO_SERVERS = 'the servers judge the archive, and the warning only adds advice'
 
 export const COPY_FLAG = boolFlag(
@@ -35,9 +37,11 @@ export interface Confirmation {
 export function confirmationAt(io: Io, reopen: Confirmation['reopen'] | undefined): Confirmation | undefined {
   if (reopen === undefined || !io.isTerminal || io.status === undefined || !isatty(0) || isBackgroundJob())
     return undefined
-  function ask(question: string): Promise<string | undefined> {
+  async function ask(question: string): Promise<string | undefined> {
+    const typedAhead = await readAnswer(TYPE_AHEAD_MS)
     io.outBytes(Buffer.from(question))
-    return readAnswer(ANSWER_TIMEOUT_MS)
+    // Input that has ended before the question is that of a script with a pseudo-terminal, and not a person's Ctrl-D.
+    return typedAhead || (process.stdin.readableEnded ? undefined : readAnswer(ANSWER_TIMEOUT_MS))
   }
   return { reopen, ask }
 }
@@ -82,11 +86,13 @@ function warnOfTakeover(io: Pick<Io, 'err'>, { from, parts }: Takeover, isCertai
   io.err('A recovery or a migration needs that. If the original stays in use, restore again with -copy.')
 }
 
-async function serverTags({ agent }: Consul, datacenter = ''): Promise<Tags[]> {
+async function serverTags({ agent, operator }: Consul, datacenter = ''): Promise<Tags[]> {
   const signal = AbortSignal.timeout(MEMBERS_TIMEOUT_MS)
   const members = await agent.members({ signal })
   const all = members.map(({ Tags }) => Tags ?? {})
-  return all.filter(({ role, dc }) => role === 'consul' && (datacenter === '' || dc === datacenter))
+  const servers = all.filter(({ role, dc }) => role === 'consul' && (datacenter === '' || dc === datacenter))
+  if (servers.length > 0 || datacenter === '') return servers
+  return (await operator.raftServers({ datacenter, signal })).map(({ ID }) => ({ id: ID }))
 }
 
 function belongsTo({ ClusterID, DataID, Servers }: IdentityRecord, server: Tags): boolean {

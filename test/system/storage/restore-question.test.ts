@@ -10,8 +10,8 @@ const WAIT_MS = 50_000
 const RESTORE = `'${CONSUL}' snapshot restore '${ROOT}/src/wire/archive/testdata/snapshot-peered.tar.gz'`
 const QUESTION = /Take these over\?/
 
-/** @param typed what is typed at the question, if one is expected */
-async function restore(t: TestContext, line: string, typed?: string) {
+/** @param typed what is typed at the question, if one is expected; with null, the terminal has no input */
+async function restore(t: TestContext, line: string, typed?: string | null) {
   const agent = await startAgentProcess(['-dev'], { checked: false })
   t.after(() => agent.kill())
   await agent.http('PUT', '/v1/kv/own', 'kept')
@@ -22,7 +22,8 @@ async function restore(t: TestContext, line: string, typed?: string) {
   let output = ''
   terminal.stdout.on('data', (data) => (output += data))
   const until = makeUntil(WAIT_MS, () => output)
-  if (typed !== undefined) {
+  if (typed === null) terminal.stdin.end()
+  else if (typed !== undefined) {
     await until('the question', async () => QUESTION.test(output))
     terminal.stdin.write(typed)
   }
@@ -38,6 +39,11 @@ test('Ctrl-D at the question restores nothing', async (t) => {
 
 test('a yes restores', async (t) => {
   const { output, code, isKept } = await restore(t, RESTORE, 'y\n')
+  assert.deepEqual({ code, isKept }, { code: 0, isKept: false }, output)
+})
+
+test('a terminal without input, as a pipeline has, restores', async (t) => {
+  const { output, code, isKept } = await restore(t, RESTORE, null)
   assert.deepEqual({ code, isKept }, { code: 0, isKept: false }, output)
 })
 
