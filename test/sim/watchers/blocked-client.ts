@@ -14,7 +14,7 @@ const bodyOf = (found: unknown) => ({ ...(found as object), Index: 0 })
 
 /** What may wake a query besides its body, as it does in Consul. `ANYTHING` allows every wake-up. */
 function signalOf(txn: ReadTxn, { method, args }: Query, found: unknown): unknown {
-  if (method === 'Internal.HealthHistory') return ANYTHING
+  if (method === 'Internal.HealthHistory' || method === 'ConfigEntry.ListAll') return ANYTHING
   if (method === 'Health.ServiceNodes') {
     // Any change of the service wakes it, also of an instance that the query does not select.
     const { Connect, Ingress, MergeCentralConfig } = args as Args<typeof method>

@@ -5,7 +5,8 @@ import { catalogMethods } from '../../../core/methods/catalog/catalog.ts'
 import { memoryRows } from '../../../core/store/engine/memory.ts'
 import { makeStore } from '../../../core/store/store.ts'
 import { withScheduler } from '../../../host/scheduler.ts'
-import { UNRESTRICTED } from '../../acl/resolved-token.ts'
+import { EMPTY_TOKEN } from '../../../model/acl/empty-token.ts'
+import { staticToken, UNRESTRICTED } from '../../acl/resolved-token.ts'
 import { BlockingQueries } from './blocking-queries.ts'
 import { LastResults } from './last-results.ts'
 
@@ -61,6 +62,17 @@ for (const [how, otherNodes] of [
     for (const query of queries) await query.settled()
     register('x', 'b')
     assert.deepEqual(await Promise.all(queries.map((query) => query.settled())), ['waits', 'returned'])
+  })
+
+  test(`a query that runs ${how} wakes only once for a token that the primary datacenter has resolved`, async () => {
+    const { store, register, watch } = setUp(otherNodes)
+    const token = staticToken({ ...UNRESTRICTED.authorizer }, EMPTY_TOKEN)
+    for (const [i, expected] of ['returned', 'waits'].entries()) {
+      const query = watch(store.applied, token)
+      await query.settled()
+      register(`x${i}`, 'b')
+      assert.equal(await query.settled(), expected)
+    }
   })
 
   test(`a query that runs ${how} returns if its client may hold a result that this server has skipped`, async () => {

@@ -1,6 +1,7 @@
 /** One request's wait for a read: its index, timeout, token and cancellation. The read itself is in read-group.ts. */
 import { currentActivity } from '../../../base/metrics/activity.ts'
 import type { Index, Instant, Nanos } from '../../../base/text/units.ts'
+import type { Authorizer } from '../../../core/acl/authorizer.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { ConsulError } from '../../../model/errors.ts'
@@ -39,6 +40,16 @@ export interface WaitOwner {
 
 export const indexOf = (found: unknown): Index => Math.max(1, (found as QueryMeta).Index)
 
+/** A token keeps its authorizer until it changes. */
+const firstSeenAt = new WeakMap<Authorizer, Index>()
+
+/** The indexes of a token from the primary datacenter mean nothing here, so it counts as changed when it is first seen. */
+function changedAt({ authorizer, token, changedAt: known }: ReadToken, store: Store): Index {
+  if (known !== undefined || token === undefined) return known ?? 0
+  if (!firstSeenAt.has(authorizer)) firstSeenAt.set(authorizer, store.applied + 1)
+  return firstSeenAt.get(authorizer)!
+}
+
 /** Releases its timer and listeners when it ends. */
 export class WaitingRead {
   readonly args: object
@@ -56,6 +67,7 @@ export class WaitingRead {
   readonly #resolve: (found: unknown) => void
   readonly #reject: (error: unknown) => void
   readonly #lastRestore: Store['lastRestore']
+  readonly #tokenChangedAt: Index
   #state: 'new' | 'blocked' | 'shortened' | 'timed-out' | 'ended' = 'new'
   #cancelTimer: Cancel | undefined
   #unsubscribeToken: Cancel | undefined
@@ -70,6 +82,7 @@ export class WaitingRead {
     this.#deps = deps
     this.#owner = owner
     this.#lastRestore = deps.store.lastRestore
+    this.#tokenChangedAt = changedAt(token, deps.store)
     this.args = args
     this.token = token
     this.#wait = wait
@@ -98,8 +111,7 @@ export class WaitingRead {
 
   /** The results with these two indexes are equal. If its token has changed since, the client may hold another. */
   skip(from: Index, to: Index): void {
-    const { token, changedAt = token === undefined ? 0 : Number.POSITIVE_INFINITY } = this.token
-    if (this.#wait.minIndex === from && changedAt <= from) this.#wait.minIndex = to
+    if (this.#wait.minIndex === from && this.#tokenChangedAt <= from) this.#wait.minIndex = to
   }
 
   block(): void {

@@ -139,6 +139,8 @@ export const configEntryMethods = {
 
   'ConfigEntry.ListAll': {
     kind: 'read',
+    // A secondary that runs Consul takes up a new replication token only when its query with the old one returns.
+    compared: () => undefined,
     run(txn, args, authorizer) {
       const { Index, Entries } = configEntries(txn, '')
       const kinds = args.Kinds !== undefined && args.Kinds !== null && args.Kinds.length > 0 ? args.Kinds : FIRST_KINDS
