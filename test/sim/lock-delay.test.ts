@@ -75,21 +75,24 @@ for (const [name, ofServers] of Object.entries({ log: {}, snapshot: SNAPSHOTS })
     }))
 }
 
-test('another team cannot end a session behind its pending lock', () =>
+test('another team cannot end a session behind its pending lock or query', () =>
   inDatacenter(3, async (dc) => {
     const tokenOf = async (Name: string) => {
-      const Rules = `session_prefix "" { policy = "write" }\nkey_prefix "${Name}/" { policy = "write" }`
+      const Rules = `session_prefix "" { policy = "write" }\nkey_prefix "${Name}/" { policy = "write" }
+        query_prefix "${Name}-" { policy = "write" }`
       await dc.json('PUT /v1/acl/policy', { Name, Rules })
       return (await dc.json<{ SecretID: string }>('PUT /v1/acl/token', { Policies: [{ Name }] })).SecretID
     }
     const [pay, shop] = [{ token: await tokenOf('pay') }, { token: await tokenOf('shop') }]
     await dc.json('PUT /v1/catalog/register', NODE)
-    for (let delay = 0; delay < 10; delay++) {
+    for (let i = 0; i < 20; i++) {
       const { ID } = JSON.parse((await dc.send('PUT /v1/session/create', { Node: 'n', NodeChecks: [] }, pay)).slice(4))
-      const [locked, ended] = await Promise.all([
-        dc.send(`PUT /v1/kv/pay/${delay}?acquire=${ID}`, '', pay),
-        dc.sleep(delay / 2).then(() => dc.send(`PUT /v1/session/destroy/${ID}`, '', shop)),
+      const [held, ended] = await Promise.all([
+        i % 2 === 0
+          ? dc.send(`PUT /v1/kv/pay/${i}?acquire=${ID}`, '', pay)
+          : dc.send('POST /v1/query', { Name: `pay-${i}`, Session: ID, Service: { Service: 'db' } }, pay),
+        dc.sleep((i >> 1) / 2).then(() => dc.send(`PUT /v1/session/destroy/${ID}`, '', shop)),
       ])
-      assert.notEqual(locked.startsWith('200 true'), ended.startsWith('200'), `${locked}, ${ended}`)
+      assert.notEqual(/^200 (true|\{)/.test(held), ended.startsWith('200'), `${held}, ${ended}`)
     }
   }))

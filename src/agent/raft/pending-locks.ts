@@ -1,8 +1,8 @@
 /**
  * Makes a lock wait for the pending commands that could turn it into a takeover within a lock delay; it is then checked
  * again (core/methods/kv/contested-locks.ts). Which commands end a session is never predicted: the store tries them
- * out. The end of another token's session waits for that session's locks, since its authorization depends on them. All
- * other writes stay pipelined.
+ * out. The end of another token's session waits for that session's locks and queries, since its authorization depends on
+ * them. All other writes stay pipelined.
  */
 
 import { InFlightMap, InFlightSet } from '../../base/data/in-flight.ts'
@@ -27,8 +27,8 @@ export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applie
   const pending = new InFlightSet<Pending>()
   /** By key and session, the last pending lock. Until it is applied, the key's holder is unknown. */
   const locking = new InFlightMap<string, Map<string, Pending>>()
-  /** By session, its last pending lock. */
-  const lastLocks = new InFlightMap<string, Pending>()
+  /** By session, its last pending lock or query. */
+  const lastHolds = new InFlightMap<string, Pending>()
   /** A command leaves `pending` a few microtasks after its commit. Meanwhile these two differ. */
   let committedIndex: Index = 0
   let settledIndex: Index = 0
@@ -64,6 +64,7 @@ export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applie
       const { command } = write
       const outcome = next(write)
       const locks = locksOf(command)
+      const holders = holdersOf(command, locks)
       const settle = (index: Index) => {
         settledIndex = Math.max(settledIndex, index)
         pending.delete(entry)
@@ -71,8 +72,8 @@ export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applie
           const sessions = locking.get(Key)
           if (sessions?.get(Session) === entry) sessions.delete(Session)
           if (sessions?.size === 0) locking.delete(Key)
-          if (lastLocks.get(sessionKey(Session)) === entry) lastLocks.delete(sessionKey(Session))
         }
+        for (const id of holders) if (lastHolds.get(id) === entry) lastHolds.delete(id)
       }
       const settled = outcome.then(
         ({ index }) => settle(index),
@@ -81,23 +82,30 @@ export function trackPendingLocks(store: Pick<Store, 'read' | 'tryOut' | 'applie
       const entry: Pending = { command, settled }
       if (pending.size === 0) settledIndex = committedIndex
       pending.add(entry)
-      for (const { Key, Session } of locks) {
-        locking.set(Key, (locking.get(Key) ?? new Map()).set(Session, entry))
-        lastLocks.set(sessionKey(Session), entry)
-      }
+      for (const { Key, Session } of locks) locking.set(Key, (locking.get(Key) ?? new Map()).set(Session, entry))
+      for (const id of holders) lastHolds.set(id, entry)
       return outcome
     },
 
     conflict(command) {
       let conflict: Promise<void> | undefined
-      if (lastLocks.size > 0)
-        for (const id of sessionsEndedByOthers(command)) conflict ??= lastLocks.get(sessionKey(id))?.settled
+      if (lastHolds.size > 0)
+        for (const id of sessionsEndedByOthers(command)) conflict ??= lastHolds.get(sessionKey(id))?.settled
       const locks = locksOf(command)
       if (locks.length === 0) return conflict
       for (const lock of locks) conflict ??= pendingRival(lock)
       return conflict ?? pendingInvalidation(command)
     },
   }
+}
+
+const NONE: readonly string[] = []
+
+/** The keys of the sessions that a command gives a lock or a query. */
+function holdersOf(command: Command, locks: readonly Lock[]): readonly string[] {
+  if (locks.length > 0) return locks.map(({ Session }) => sessionKey(Session))
+  const session = command.type === 'PreparedQuery' ? command.body.Query?.Session : undefined
+  return session ? [sessionKey(session)] : NONE
 }
 
 /** Whether a condition names the index of a pending command, which a trial does not know. */

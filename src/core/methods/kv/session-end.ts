@@ -14,7 +14,7 @@ import { sessionPrefix } from '../../store/engine/tables.ts'
 /**
  * The creator always may, since anyone who knows the ID can attach a key of their own to the session. So may those who
  * could end it by other means, or repair the cluster.
- * @returns whether the permission depends on what the session holds, and so on the locks that are pending
+ * @returns whether the permission depends on what the session holds, and so on the writes that are pending
  * @throws ConsulError permission-denied
  */
 export function authorizeSessionEnd(txn: ReadTxn, session: Session, authorizer: Authorizer): boolean {
