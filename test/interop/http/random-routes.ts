@@ -214,7 +214,7 @@ const NOT_IN_CONSUL = /^\/debug\/pprof\/|^\/v1\/openapi/
 /** Proconsul's own parameters of Consul's KV and transaction routes. */
 const OWN_KV_PARAMETERS = /^(history|deleted|before|limit|at|page-size|after|count|expire-after|fencing-token)$/
 /** Those of its other routes. */
-const OWN_PARAMETERS = /^(instance-health|brief)$/
+const OWN_PARAMETERS = /^(instance-health|brief|if-node)$/
 
 const OPERATIONS = ROUTES.flatMap(operationsOf).map((each) => {
   if (each.pattern.startsWith('/v1/acl/') && each.operation.parameters?.includes('cas')) {
@@ -254,8 +254,9 @@ export function randomRoutes(seed: number, extra: number): Request[] {
       ...generator.oddQuery(pattern, i),
     ]),
     ...CACHED_NEAR.map((near) => ({ method: 'GET', url: `/v1/catalog/service/consul?cached&near=${near}` })),
-    // A known difference, which must not depend on the random draw.
+    // Known differences, which must not depend on the random draw.
     { method: 'GET', url: '/v1/operator/usage?dc=none' },
+    { method: 'DELETE', url: '/v1/config/nonsense/gr-a?cas=x' },
     ...Array.from({ length: extra }, () => generator.randomRequest(all)),
   ]
   // The agents' indexes have diverged by now.

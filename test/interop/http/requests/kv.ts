@@ -248,7 +248,8 @@ const REMOVALS: Request[] = [
     'nope?recurse',
     'b/',
     '',
-    'a?recurse=false',
+    // No other key starts with this one, since Consul would delete that too.
+    'bin?recurse=false',
     'k/%ff%fe',
     'odd?recurse',
     'p?recurse',
