@@ -28,7 +28,7 @@ const OPERATIONS = [...HTTP_OPERATIONS, ...Object.keys(methods)]
 
 /** These get more requests than the rest. */
 const ROW_WRITES = OPERATIONS.filter((operation) =>
-  /^PUT .*(\/register|catalog\/renew\/|txn|config|exact)$|^(Catalog\.Register|Agentless\.(Register\w+|Deregister)|(Txn|Intention|ConfigEntry|Session)\.Apply)$/.test(
+  /^PUT .*(\/register|catalog\/renew\/|txn|config|exact)$|^(Catalog\.Register|Coordinate\.Update|Internal\.EventFire|Agentless\.(Register\w+|Deregister)|(Txn|Intention|ConfigEntry|Session|PreparedQuery)\.Apply)$/.test(
     operation,
   ),
 )

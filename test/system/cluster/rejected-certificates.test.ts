@@ -60,7 +60,11 @@ test('certificates are named as the cause, also once the server is missing', { t
   await healthy()
 
   await restartWith(expired, ca.cert, /^certificate: the leader rejects its certificate: certificate expired at \S+Z$/)
-  const { stderr } = await command(s3, MANAGEMENT, 'reload')
+  // It knows the tokens that it had applied before its restart.
+  const later = await s1.must<{ SecretID: string }>('PUT', '/v1/acl/token', {
+    Policies: [{ Name: 'global-management' }],
+  })
+  const { stderr } = await command(s3, later.SecretID, 'reload')
   assert.match(stderr, /500 \(No cluster leader: .*SIGHUP.*agent_recovery/)
   await cure(hangUp)
   await restartWith(await issue({ fromDays: 1 }), ca.cert, /^certificate: .* its certificate: .* not valid before/)
