@@ -20,7 +20,7 @@ fi
 
 # The pinned Node.js does not start on every system. Without its link, npm's scripts use the one on the PATH.
 if [ -e node_modules/.bin/node ] && ! node_modules/.bin/node --version >/dev/null 2>&1; then
-  echo 'The pinned Node.js cannot run here. Using the one on the PATH, which must be 22.18 or newer.' >&2
+  echo 'The pinned Node.js cannot run here. Using the one on the PATH, which must be 26 or newer.' >&2
   rm node_modules/.bin/node
 fi
 

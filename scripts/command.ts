@@ -24,12 +24,8 @@ const ROOT = resolve(import.meta.dirname, '..')
 /** Selects the AWS SDK's ES modules, from which unused code can be dropped. */
 export const ES_MODULES = { mainFields: ['module', 'main'], conditions: ['module'] } satisfies BuildOptions
 
-/** Makes a bundle run on the oldest Node.js in `engines`. */
-export const FOR_OLDEST_NODE = {
-  platform: 'node',
-  target: 'node20.19',
-  inject: [join(ROOT, 'scripts/oldest-node/fallbacks.ts')],
-} satisfies BuildOptions
+/** The oldest Node.js in `engines`. */
+export const FOR_OLDEST_NODE = { platform: 'node', target: 'node26' } satisfies BuildOptions
 
 const COMPILING_MS_MAX = 120_000
 

@@ -9,7 +9,7 @@ jobs:
   full:
     runs-on: ubuntu-24.04
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       # The tests create namespaces and mount file systems.
       options: --privileged --init
     timeout-minutes: 360
@@ -21,7 +21,11 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/tools
         with:
-          packages: openjdk-17-jdk-headless maven
+          packages: maven
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
       - uses: actions/setup-go@v6
         with:
           go-version: stable

@@ -8,7 +8,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     # The images take their base system from this one's package sources.
-    container: node:22-bookworm
+    container: node:26-bookworm
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5

@@ -9,7 +9,7 @@ jobs:
   gate:
     runs-on: ubuntu-24.04
     container:
-      image: node:22-bookworm
+      image: node:26-bookworm
       # The tests create namespaces and mount file systems.
       options: --privileged --init
     timeout-minutes: 60
@@ -34,6 +34,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 22
+          node-version: 26
       - run: npm ci
       - run: npm test

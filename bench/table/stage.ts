@@ -5,14 +5,7 @@ import { join, resolve } from 'node:path'
 import { CACHE } from '../load.ts'
 
 export const ROOT = resolve(import.meta.dirname, '../..')
-const SOURCES = [
-  'bin/*',
-  'src/**/*.ts',
-  'scripts/*.ts',
-  'scripts/oldest-node/*.ts',
-  'package.json',
-  'package-lock.json',
-]
+const SOURCES = ['bin/*', 'src/**/*.ts', 'scripts/*.ts', 'package.json', 'package-lock.json']
 
 /**
  * Builds the command's bundles from this checkout, without the web UI and the libraries.

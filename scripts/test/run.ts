@@ -1,6 +1,5 @@
 /**
- * The test runner behind `npm test`, the scripts of the other tiers and `npm run coverage`. It must start on
- * Node.js 22.
+ * The test runner behind `npm test`, the scripts of the other tiers and `npm run coverage`.
  *
  *     node scripts/test/run.ts [--tier=NAME] [--gate] [--name=REGEXP] [--concurrency=N] [--coverage] [--verbose]
  *                              [TIER | FILE | FOLDER]...
@@ -165,7 +164,7 @@ function reportTimes(): void {
 
 /**
  * Tests get a temporary home, and none of the user's settings for Consul or its neighbours. They inherit these from
- * this process, since `run` of Node.js 22 has neither `env` nor `cwd`.
+ * this process.
  */
 function setEnvironment(): void {
   process.chdir(ROOT)

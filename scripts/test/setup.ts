@@ -220,9 +220,7 @@ const RECIPES: Record<Program, Recipe> = {
     },
   },
   // The oldest version in `engines`.
-  'node-oldest': node('20.19.0'),
-  // The oldest version on which a checkout runs.
-  'node-fallback': node('22.18.0'),
+  'node-oldest': node('26.0.0'),
   actionlint: conda(['actionlint=1.7']),
   // What npm downloads to build the package from a git URL.
   'npm-cache': {

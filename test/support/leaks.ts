@@ -126,8 +126,8 @@ export function failTest(agent: string, findings: Finding[], { provokes = {} }: 
     [`${agent} failed ${unexpected.length} of the harness's checks:`, ...lines, advice].join('\n'),
   )
   unreported.add(error)
-  // Node.js 22 lacks it. The error is then reported when the process exits.
-  const context = runner.getTestContext?.()
+  // Outside a test, the error is reported when the process exits.
+  const context = runner.getTestContext()
   if (context === undefined || !('after' in context)) return
   const report = () => {
     unreported.delete(error)

@@ -39,7 +39,6 @@ export type Program =
   | 'docker-compose'
   | 'node-windows'
   | 'node-oldest'
-  | 'node-fallback'
   | 'actionlint'
   | 'npm-cache'
   | 'package-linters'

@@ -15,7 +15,7 @@ const LARGE_FLAGS = /"Flags":\s*(\d{16,})/g
 
 /**
  * Decodes a list of rows with a `Value`, which is base64 or null, and `Flags`. Large flags are quoted before parsing,
- * since a double cannot hold 64 bits, and Node 20 and some browsers give a reviver no access to the source text.
+ * since a double cannot hold 64 bits, and some browsers give a reviver no access to the source text.
  */
 export function decodePairs<T extends Pick<KVPair, 'Value' | 'Flags'> = KVPair>(text: string): T[] {
   try {

@@ -1,6 +1,6 @@
 /**
  * Ties work to an abort signal or to an `await using` block. A shutdown signal lives as long as the program, and many
- * requests share it: `AbortSignal.any` would leak on Node.js 20, and one listener for each would cause a warning.
+ * requests share it: one listener for each would cause a warning.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 

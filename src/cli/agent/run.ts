@@ -171,7 +171,7 @@ export async function runAgent(io: Io, { argv, loaded, carryOver, early }: Agent
     cancelStart: () => starting.abort(),
     onRunning() {
       host.log.info('Consul agent running!')
-      setTimeout(() => process.getBuiltinModule('node:module').flushCompileCache?.(), CACHE_FLUSH_MS).unref()
+      setTimeout(() => process.getBuiltinModule('node:module').flushCompileCache(), CACHE_FLUSH_MS).unref()
     },
     onSignal(handler) {
       const receive = (signal: Signal | undefined) => {

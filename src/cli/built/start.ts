@@ -35,8 +35,8 @@ function openCodeCache(mayWrite: boolean): CodeCache {
   const file = codeCacheFile(BUILD)
   const built = attempt(() => openPack(file))
   if (built !== undefined || !mayWrite) return builtCodeCache(built)
-  // bin/consul chooses this folder. Node.js 20 has none.
-  const folder = process.getBuiltinModule('node:module').getCompileCacheDir?.()
+  // bin/consul chooses this folder.
+  const folder = process.getBuiltinModule('node:module').getCompileCacheDir()
   return folder === undefined ? builtCodeCache(undefined) : userCodeCache(folder, file)
 }
 

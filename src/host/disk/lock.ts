@@ -2,27 +2,22 @@
  * Exclusive lock on a data directory. It is a kernel file lock, so it is released however the process exits, and it
  * works across containers that share a volume but not a PID namespace. Node has no file locking API, so we start an
  * exclusive SQLite transaction on an empty file, which takes such a lock. Nothing else in this process may open that
- * file, because closing any descriptor of it releases the lock (fcntl(2), POSIX). Node.js before 22.13 has no SQLite,
- * and uses flock(2) instead.
+ * file, because closing any descriptor of it releases the lock (fcntl(2), POSIX).
  */
 
-import { spawnSync } from 'node:child_process'
-import { closeSync, constants, openSync } from 'node:fs'
-import { readFile, realpath, rm, writeFile } from 'node:fs/promises'
+import { readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ignoreError } from '../../base/ignore-error.ts'
-import { findProcessWithOpenFile, isLocked } from '../consul-data/in-use.ts'
-import { isMac } from '../process/platform/os.ts'
-import { DiskError, diskError, hasCode } from './error.ts'
+import { isLocked } from '../consul-data/in-use.ts'
+import { DiskError, diskError } from './error.ts'
 import { UNFINISHED } from './files.ts'
 
 const LOCK_FILE = 'proconsul.lock'
+/** Releases up to 0.7.0 lock this one with flock(2) if their Node.js lacks SQLite. */
 const FLOCK_FILE = 'proconsul.flock'
 /** Holds the PID of the lock's owner, for messages only. */
 const HOLDER_FILE = 'proconsul.pid'
 const SQLITE_BUSY = 5
-/** A flag of open(2) on macOS. */
-const O_EXLOCK = 0x20
 
 export interface DirectoryLock {
   release(): void
@@ -32,20 +27,16 @@ type Held = { close(): void }
 /** Opens and locks a file until it is closed. @returns undefined if it is locked already */
 export type Locker = (path: string) => Held | undefined
 
-const sqlite = () => process.getBuiltinModule('node:sqlite') as typeof import('node:sqlite') | undefined
-
 /**
- * @param lock replaces the locker, to simulate other file systems in tests
+ * @param acquire replaces the locker, to simulate other file systems in tests
  * @throws DiskError `in-use` if another agent holds the directory
  */
-export async function lockDirectory(folder: string, lock?: Locker): Promise<DirectoryLock> {
+export async function lockDirectory(folder: string, acquire: Locker = lockWithSqlite): Promise<DirectoryLock> {
   const what = `data directory "${folder}"`
-  const acquire = lock ?? (sqlite() === undefined ? lockWithFlock : lockWithSqlite)
-  const name = acquire === lockWithFlock && !isMac ? FLOCK_FILE : LOCK_FILE
   const holder = join(folder, HOLDER_FILE)
   let held: Held | undefined
   try {
-    held = acquire(join(folder, name))
+    held = acquire(join(folder, LOCK_FILE))
   } catch (error) {
     throw diskError(what, await diagnose(folder, error))
   }
@@ -54,7 +45,7 @@ export async function lockDirectory(folder: string, lock?: Locker): Promise<Dire
       'its file system does not support locks, so two agents could corrupt it: mount it with locking enabled, or use a local disk'
     throw new DiskError('io', `${what}: ${why}`)
   }
-  if (held === undefined || (await hasOtherKindOfLock(folder, name))) {
+  if (held === undefined || (await isLocked(join(folder, FLOCK_FILE)))) {
     held?.close()
     const pid = await readFile(holder, 'utf8').catch(() => '')
     const who = /^\d+$/.test(pid.trim()) ? ` by process ${pid.trim()}` : ''
@@ -64,14 +55,6 @@ export async function lockDirectory(folder: string, lock?: Locker): Promise<Dire
     ignoreError('the ID only improves a message, and a full disk must not prevent the start'),
   )
   return { release: () => held.close() }
-}
-
-/**
- * On Linux the two kinds of lock do not exclude each other. Each holder looks for the other kind after taking its own.
- */
-async function hasOtherKindOfLock(folder: string, own: string): Promise<boolean> {
-  if (own === LOCK_FILE) return isLocked(join(folder, FLOCK_FILE))
-  return findProcessWithOpenFile(join(await realpath(folder), LOCK_FILE)) !== undefined
 }
 
 /** A file system without locks also reports "busy". Detect that by locking a file that no other process uses. */
@@ -89,7 +72,7 @@ async function lacksLockSupport(folder: string, acquire: Locker): Promise<boolea
 }
 
 function lockWithSqlite(path: string): Held | undefined {
-  const file = new (sqlite()!.DatabaseSync)(path)
+  const file = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(path)
   try {
     file.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
     return file
@@ -98,33 +81,6 @@ function lockWithSqlite(path: string): Held | undefined {
     if ((error as { errcode?: unknown }).errcode === SQLITE_BUSY) return undefined
     throw error
   }
-}
-
-/**
- * The lock of flock(2) belongs to the open file, so it outlasts the command that takes it. macOS takes it in open(2).
- */
-function lockWithFlock(path: string): Held | undefined {
-  const { O_RDWR, O_CREAT, O_NONBLOCK } = constants
-  let fd: number
-  try {
-    fd = openSync(path, O_RDWR | O_CREAT | (isMac ? O_EXLOCK | O_NONBLOCK : 0), 0o644)
-  } catch (error) {
-    if (hasCode(error, 'EAGAIN')) return undefined
-    throw error
-  }
-  const status = isMac ? 0 : spawnSync('flock', ['-n', '3'], { stdio: ['ignore', 'ignore', 'ignore', fd] }).status
-  if (status === 0) {
-    let isOpen = true
-    return {
-      close() {
-        if (isOpen) closeSync(fd)
-        isOpen = false
-      },
-    }
-  }
-  closeSync(fd)
-  if (status !== null) return undefined
-  throw new Error('locking it needs the flock command on the PATH, or Node.js 22.13 or newer')
 }
 
 /** SQLite's open error does not include the system error, so try to create a file to obtain it. */

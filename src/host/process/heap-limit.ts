@@ -29,7 +29,5 @@ export function correctHeapLimit(): void {
   const start = isExecutable
     ? [`--node-options=${wanted}`]
     : [...execArgv.map((flag) => (flag === given ? wanted : flag)), argv[1]!]
-  // Node.js before 22.15 lacks it.
-  if (process.execve === undefined) return
   execWithInheritance(execPath, [process.argv0, ...start, ...argv.slice(2)], env)
 }

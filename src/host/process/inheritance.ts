@@ -75,7 +75,7 @@ export function keepInheritanceAcrossExec(): void {
   for (const signal of ignoredSignals) libc?.signal(SIGNAL_NUMBERS[signal], SIG_IGN)
 }
 
-/** Replaces this program with another run of `consul`, which inherits the same. Needs Node.js 22.15. */
+/** Replaces this program with another run of `consul`, which inherits the same. Not on Windows. */
 export function execWithInheritance(program: string, argv: string[], env: NodeJS.ProcessEnv): void {
   // execve resets a handled signal, which would end the process until Node.js has started again. An ignored one stays.
   const signatures = { signal: { arguments: ['int32', 'uint64'], return: 'void' } }

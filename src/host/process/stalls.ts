@@ -110,6 +110,6 @@ function endActivity(): void {
 
 /** Node.js before 22.19 reports only the time of the whole process. */
 function threadCpuMs(): Millis {
-  const { user, system } = process.threadCpuUsage?.() ?? process.cpuUsage()
+  const { user, system } = process.threadCpuUsage()
   return (user + system) / 1000
 }

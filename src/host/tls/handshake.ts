@@ -83,7 +83,7 @@ export function ignore(): void {}
 
 /**
  * The certificates that the peer sent, in its order, as DER; only the leaf in a resumed session. Call it once per
- * socket: on Node 20, reading the chain consumes it.
+ * socket: reading the chain may consume it.
  */
 export function peerChain(socket: TLSSocket): Buffer[] {
   const chain: Buffer[] = []

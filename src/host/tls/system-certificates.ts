@@ -34,7 +34,7 @@ export async function systemCertificates(
 ): Promise<string[]> {
   if (hasSystemStore && !env.SSL_CERT_FILE && !env.SSL_CERT_DIR) {
     // Node reads only what was added to the keychain, and Windows downloads public roots when it first needs them.
-    return [...new Set([...(tls().getCACertificates?.('system') ?? []), ...nodeCertificates()])]
+    return [...new Set([...tls().getCACertificates('system'), ...nodeCertificates()])]
   }
   const files = env.SSL_CERT_FILE ? [env.SSL_CERT_FILE] : FILES
   const folders = env.SSL_CERT_DIR ? env.SSL_CERT_DIR.split(delimiter) : FOLDERS
@@ -46,12 +46,12 @@ export async function systemCertificates(
   return [...found]
 }
 
-/** Not an `import`: older versions lack an export, and an agent without TLS should not load the module. */
+/** Not an `import`: an agent without TLS should not load the module. */
 const tls = () => process.getBuiltinModule('node:tls')
 
-/** Node's public roots. `getCACertificates` includes NODE_EXTRA_CA_CERTS, but Node before 22.15 lacks it. */
+/** Node's public roots, and those of NODE_EXTRA_CA_CERTS. */
 export function nodeCertificates(): readonly string[] {
-  return tls().getCACertificates?.('default') ?? tls().rootCertificates
+  return tls().getCACertificates('default')
 }
 
 /** @returns false if the file cannot be read */

@@ -89,7 +89,7 @@ export function healingSuite(kind: Kind): void {
 }
 
 interface Scope {
-  /** Like `await using`, which Node.js 22 lacks. */
+  /** Like `await using`, until the end of the case. */
   using<T extends AsyncDisposable | null>(value: T): T
 }
 

@@ -263,7 +263,7 @@ describe('the published package', { skip: NO_OLDEST_NODE }, () => {
     const lines = ['anonymous: 403', 'filtered: server', 'twin: in-use', 'restarted: green']
     assert.deepEqual(await runCommand(args, { command: OLDEST_NODE, cwd: project, timeoutMs: 120_000 }), {
       code: 0,
-      stdout: `${lines.join('\n')}\nglobals: undefined undefined undefined\n`,
+      stdout: `${lines.join('\n')}\nglobals: undefined\n`,
       stderr: '',
     })
   })

@@ -63,4 +63,4 @@ await second.ready
 const https = connect({ address: `https://127.0.0.1:${httpsPort}`, caFile, token: SecretID })
 console.log('restarted:', (await https.kv.getText('app/color')).value)
 await second.stop()
-console.log('globals:', typeof Map.groupBy, typeof Promise.withResolvers, typeof Reflect.metadata)
+console.log('globals:', typeof Reflect.metadata)
