@@ -237,7 +237,7 @@ const RECIPES: Record<Program, Recipe> = {
   },
   'package-linters': {
     tool: 'npm',
-    contents: ['publint@0.3.25', '@arethetypeswrong/cli@0.18.5'],
+    contents: ['publint@0.3.25', '@arethetypeswrong/cli@0.18.6'],
     install: (folder, contents) =>
       execute('npm', ['install', '--silent', '--ignore-scripts', `--prefix=${folder}`, ...contents]),
   },

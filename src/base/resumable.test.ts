@@ -29,8 +29,8 @@ const trees = fc.letrec<{ tree: Tree }>((tie) => ({
 })).tree
 
 suite('resumable', () => {
-  test('any slice size gives the result of a single run and visits each leaf once', () => {
-    fc.assert(
+  test('any slice size gives the result of a single run and visits each leaf once', async () => {
+    await fc.assert(
       fc.property(trees, fc.integer({ min: 1, max: 10 }), (tree, iterations) => {
         const unsliced = { leaves: 0 }
         const sliced = { leaves: 0 }

@@ -215,7 +215,7 @@ suite('DNS handler', () => {
         return cut % 4 === 0 ? bytes.subarray(0, cut % (bytes.length + 1)) : bytes
       })
     await fc.assert(
-      fc.asyncProperty(fc.oneof(fc.uint8Array({ maxLength: 64 }), mutated), fc.boolean(), async (bytes, tcp) => {
+      fc.property(fc.oneof(fc.uint8Array({ maxLength: 64 }), mutated), fc.boolean(), async (bytes, tcp) => {
         for (const dns of handlers) {
           const reply = await (tcp ? dns.tcp(bytes) : dns.udp(bytes))
           if (reply === undefined) continue

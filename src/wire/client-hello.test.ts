@@ -51,5 +51,5 @@ test('a damaged hello needs at most one record, and its name is a part of it', a
     assert.ok(helloBytesNeeded(bytes) <= 5 + 16_384)
     assert.ok(bytes.toString('latin1').toLowerCase().includes(serverNameOf(bytes)))
   })
-  fc.assert(property, { seed: 1, numRuns: 5_000 })
+  await fc.assert(property, { seed: 1, numRuns: 5_000 })
 })

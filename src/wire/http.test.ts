@@ -120,13 +120,13 @@ suite('HeadParser', () => {
     })
   }
 
-  test('parses a head the same whatever preceded it on the connection', () => {
+  test('parses a head the same whatever preceded it on the connection', async () => {
     const line = fc.constantFrom('GET /a HTTP/1.1', 'PUT /b HTTP/1.1', 'GET /a HTTP/1.0', 'POST /\xd0 HTTP/1.1', 'GET')
     const header = fc.constantFrom('Host: x', 'Content-Length: 1', 'Expect: 100-continue', 'X-Consul-Token: a', 'a(: b')
     const head = fc
       .tuple(line, fc.array(header, { maxLength: 2 }))
       .map((lines) => `${lines.flat().join('\r\n')}\r\n\r\n`)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(head, { minLength: 100, maxLength: 100 }), (texts) => {
         const parser = new HeadParser()
         for (const text of texts) assert.deepEqual(parser.parse(text), parseHead(text))
@@ -144,7 +144,7 @@ suite('HeadParser', () => {
     assert.deepEqual([isReused('X: short'), isReused(`X: ${'long'.repeat(300)}`)], [true, false])
   })
 
-  test('parses or rejects arbitrary bytes', () => {
+  test('parses or rejects arbitrary bytes', async () => {
     const piece = fc.oneof(
       fc.constantFrom(
         'GET',
@@ -164,7 +164,7 @@ suite('HeadParser', () => {
       ),
       fc.string({ maxLength: 5 }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 30 }), (pieces) => {
         const bytes = Buffer.from(`${pieces.join('')}\r\n\r\n`, 'latin1')
         const end = headEnd(bytes, 0)
@@ -197,8 +197,8 @@ function unchunk(pieces: Buffer[]): { body: string; rest: string; done: boolean 
 }
 
 suite('ChunkedReader', () => {
-  test('decodes the body however it is fragmented, and stops at its end', () => {
-    fc.assert(
+  test('decodes the body however it is fragmented, and stops at its end', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.string({ unit: 'binary-ascii', minLength: 1, maxLength: 40 }), { maxLength: 8 }),
         fc.array(fc.nat({ max: 300 }), { maxLength: 10 }),

@@ -108,14 +108,14 @@ suite('lists, maps and pointers', () => {
     assert.equal(write(codec, [1]), '9101')
   })
 
-  test('round-trip', () => {
+  test('round-trip', async () => {
     const codec = map(list(map(text)))
     const value = fc.dictionary(
       fc.string(),
       fc.option(fc.array(fc.option(fc.dictionary(fc.string(), fc.string(), { noNullPrototype: true })))),
       { noNullPrototype: true },
     )
-    fc.assert(fc.property(value, (each) => assert.deepEqual(read(codec, write(codec, each)), each)))
+    await fc.assert(fc.property(value, (each) => assert.deepEqual(read(codec, write(codec, each)), each)))
   })
 })
 

@@ -50,12 +50,12 @@ const maps = fc
   )
 
 for (const [name, make] of Object.entries({ struct, openStruct })) {
-  test(`${name}: generated code reads and writes the same, in any order and after truncation`, () => {
+  test(`${name}: generated code reads and writes the same, in any order and after truncation`, async () => {
     const fresh = () => (make as typeof struct)<Sample>(FIELDS)
     const generated = compiled(fresh())
     const check = (bytes: Uint8Array) => assert.deepEqual(outcome(generated, bytes), outcome(fresh(), bytes))
     check(Uint8Array.of(0xc0))
-    fc.assert(
+    await fc.assert(
       fc.property(maps, fc.nat(40), (bytes, length) => {
         check(bytes)
         check(bytes.subarray(0, length))

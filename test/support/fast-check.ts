@@ -1,11 +1,11 @@
 /**
  * fast-check with a fixed seed, so that a property test gives the same result in every run. `FUZZ_SEED` sets another.
  */
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 
 fc.configureGlobal({ seed: Number(process.env.FUZZ_SEED ?? 1) })
 
-export { default } from 'fast-check'
+export default fc
 
 const SURROGATES = { from: 0xd800, count: 0x800 }
 

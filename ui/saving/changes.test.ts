@@ -37,9 +37,9 @@ test('changes of separate lines merge; those of the same or adjacent lines do no
   assert.equal(merge('a\n', 'a\nb\n', 'a\nc\n'), undefined)
 })
 
-test('merging one change yields it, and the order of the sides does not matter', () => {
+test('merging one change yields it, and the order of the sides does not matter', async () => {
   const text = fc.string({ unit: fc.constantFrom('a\n', 'b\n', 'c\r\n', '\r', 'd') })
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, text, (opened, a, b) => {
       assert.equal(merge(opened, a, opened), a)
       assert.equal(merge(opened, a, a), a)

@@ -294,7 +294,7 @@ test('a save that ends after the editor was closed does not navigate', async () 
 test('in any interleaving, no write replaces a value that the user has not seen, and no edit is lost', async () => {
   const action = fc.constantFrom('type', 'save', 'put', 'delete', 'refresh', 'lose', 'keep', 'tick', 'tick')
   await fc.assert(
-    fc.asyncProperty(fc.array(action, { maxLength: 40, size: 'max' }), async (actions) => {
+    fc.property(fc.array(action, { maxLength: 40, size: 'max' }), async (actions) => {
       const { store, editor, view } = await editing('a', 'a')
       const seen = new Set<string | undefined>(['a', undefined])
       const tick = () => new Promise(setImmediate)

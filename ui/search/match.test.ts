@@ -30,9 +30,9 @@ test('a match of an alias comes last', () => {
   )
 })
 
-test('the result equals the start of a full sort, and counts all matches', () => {
+test('the result equals the start of a full sort, and counts all matches', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', 'B', '/', ' ', 'İ', '键'), maxLength: 5 })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(text, { maxLength: 40 }), text, fc.nat(8), (names, search, countMax) => {
       const words = wordsOf(search)
       const sorted = names

@@ -335,7 +335,7 @@ suite('config: deprecated names', () => {
 })
 
 suite('config: HCL', () => {
-  test('any HCL file yields a configuration or a ConfigError', () => {
+  test('any HCL file yields a configuration or a ConfigError', async () => {
     const key = fc.constantFrom(...CONFIG_SHAPE.fields.keys(), 'name', 'check', 'port', 'bogus')
     const scalar = fc.constantFrom(
       '1',
@@ -357,7 +357,7 @@ suite('config: HCL', () => {
       .tuple(key, fc.constantFrom('', '"label"'), body)
       .map(([name, label, text]) => `${name} ${label} {\n${text}\n}`)
     const text = fc.array(fc.oneof(line, block), { maxLength: 5 }).map((parts) => parts.join('\n'))
-    fc.assert(
+    await fc.assert(
       fc.property(text, (written) => {
         assert.equal(typeof loadError({ args: ['-dev', '-config-file=f.hcl'], files: { 'f.hcl': written } }), 'string')
       }),

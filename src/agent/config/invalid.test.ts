@@ -313,10 +313,10 @@ suite('config: invalid configurations', () => {
     assert.throws(() => load({ args: [] }), { code: 'refused' })
   })
 
-  test('any file content yields either a configuration or an error message', () => {
+  test('any file content yields either a configuration or an error message', async () => {
     const keys = [...CONFIG_SHAPE.fields.keys()]
     const sections = fc.dictionary(fc.constantFrom(...keys), fc.jsonValue({ maxDepth: 3 }))
-    fc.assert(
+    await fc.assert(
       fc.property(sections, (value) => {
         assert.equal(
           typeof loadError({ args: ['-dev', '-config-file=f.json'], files: { 'f.json': JSON.stringify(value) } }),

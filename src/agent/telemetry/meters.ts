@@ -175,6 +175,7 @@ function countLookups(metrics: Metrics, group: 'catalog' | 'health'): Lookup {
     count.query(service)
     if (tags?.length) {
       // With several tags, the label is the last one in sort order.
+      // biome-ignore lint/complexity/useMathMinMax: these are strings
       const tag = tags.reduce((last, each) => (each > last ? each : last))
       if (tag.length <= LABEL_LENGTH_MAX) count.tagged(service, tag)
     }

@@ -23,13 +23,13 @@ const key = fc.oneof(
 )
 
 suite('ordered map', () => {
-  test('matches a sorted model under random operations', () => {
+  test('matches a sorted model under random operations', async () => {
     const step = fc.record({
       op: fc.constantFrom('set', 'set', 'set', 'delete', 'get', 'prefix'),
       key,
       value: fc.nat(),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 200, maxLength: 3000, size: 'max' }), (steps) => {
         const map = new OrderedMap<number>()
         const model = new Map<string, number>()
@@ -64,9 +64,9 @@ suite('ordered map', () => {
     assert.deepEqual([map.size, nodesOf(map.root)], [2, 1])
   })
 
-  test('deleteUnder matches a sorted model and does not affect snapshots', () => {
+  test('deleteUnder matches a sorted model and does not affect snapshots', async () => {
     const step = fc.record({ op: fc.constantFrom('fill', 'fill', 'set', 'delete', 'under'), key, value: fc.nat(4000) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 10, maxLength: 120 }), fc.boolean(), (steps, withSnapshot) => {
         const map = new OrderedMap<number>()
         const model = new Map<string, number>()

@@ -13,9 +13,9 @@ function drawAll(items: WeightedItems<number>, random: Random): number[] {
   return drawn
 }
 
-test('draws as a linear scan of the remaining weights does, and leaves its source reusable', () => {
+test('draws as a linear scan of the remaining weights does, and leaves its source reusable', async () => {
   const weight = fc.oneof(fc.nat(3), fc.nat(65_535))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(weight, { maxLength: 70, size: 'max' }), fc.nat(), (weights, seed) => {
       const left = weights.some(Boolean) ? [...weights] : weights.map(() => 1)
       const random = seededRandom(seed)

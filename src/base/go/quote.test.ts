@@ -9,8 +9,8 @@ test('quotes text like Go', () => {
   assert.equal(quoteGo('é😀\u200b\ue000\u{10fffd}\udcff'), '"é😀\\u200b\\ue000\\U0010fffd\\xff"')
 })
 
-test('unquoting reverses quoting', () => {
-  fc.assert(fc.property(fc.string({ unit: codePoint }), (text) => assert.equal(unquoteGo(quoteGo(text)), text)))
+test('unquoting reverses quoting', async () => {
+  await fc.assert(fc.property(fc.string({ unit: codePoint }), (text) => assert.equal(unquoteGo(quoteGo(text)), text)))
 })
 
 test('rejects the literals that Go rejects', () => {

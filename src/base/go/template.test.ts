@@ -49,10 +49,10 @@ test('refuses templates that nest or grow without bound', () => {
   assert.throws(() => render(loops), /too much output/)
 })
 
-test('any template renders, or fails with a TemplateError', () => {
+test('any template renders, or fails with a TemplateError', async () => {
   const words = 'if else end range with not len index printf eq . .List .Name $ $x := = , | ( ) "%s" 1 - /* */ ` "'
   const action = fc.array(fc.constantFrom(...words.split(' ')), { maxLength: 5 }).map((all) => `{{${all.join(' ')}}}`)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(action, fc.string()), { maxLength: 4 }), (pieces) => {
       const template = pieces.join('')
       try {

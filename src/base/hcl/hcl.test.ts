@@ -141,7 +141,7 @@ suite('HCL', () => {
     }
   })
 
-  test('any input yields a value or an error with a position', () => {
+  test('any input yields a value or an error with a position', async () => {
     const token = fc.constantFrom(
       'a',
       '"b"',
@@ -166,7 +166,7 @@ suite('HCL', () => {
       fc.string({ unit: codePoint }),
       fc.array(token).map((tokens) => tokens.join(' ')),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(text, (source) => {
         try {
           parseHcl(source)
@@ -179,7 +179,7 @@ suite('HCL', () => {
     )
   })
 
-  test('generated HCL round-trips', () => {
+  test('generated HCL round-trips', async () => {
     const scalar = fc.oneof(fc.boolean(), fc.integer(), fc.string({ unit: 'grapheme' }))
     const key = fc.stringMatching(/^[a-z][a-z0-9_]{0,8}$/).filter((name) => name !== 'true' && name !== 'false')
     const { value } = fc.letrec((tie) => ({
@@ -200,7 +200,7 @@ suite('HCL', () => {
       const object = Object.fromEntries(Object.entries(input).map(([name, item]) => [name, expect(item, false)]))
       return element ? object : [object]
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(key, value, { maxKeys: 4 }), (object) => {
         const text = Object.entries(object).map(([name, item]) => `${name} = ${write(item)}\n`)
         assert.deepEqual(plain(text.join('')), expect({ ...object }, true))

@@ -42,9 +42,9 @@ function setUp() {
   return { budget, shed, start, tick, hasTimer }
 }
 
-test('requests of any size, read in any order, all complete within the budget, and none is shed', () => {
+test('requests of any size, read in any order, all complete within the budget, and none is shed', async () => {
   const sizes = fc.array(fc.tuple(fc.nat(3), fc.integer({ min: 1, max: 2 * MB })), { minLength: 20, maxLength: 40 })
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, fc.array(fc.nat(100), { minLength: 1 }), (requests, order) => {
       const { budget, shed, start, hasTimer } = setUp()
       const open = new Set(requests.map(([client, size]) => start(`${client % 2}`, '', size)))

@@ -5,8 +5,8 @@ import fc from '../../../test/support/fast-check.ts'
 import { formatIp, formatIpv6, hexOfIp, ipFromHex, parseIp, parseIpv4, parseIpv6, sameIp } from './ip.ts'
 
 suite('IP addresses', () => {
-  test('IPv4 addresses round-trip', () => {
-    fc.assert(fc.property(fc.nat(0xffffffff), (address) => assert.equal(parseIpv4(formatIp(address)), address)))
+  test('IPv4 addresses round-trip', async () => {
+    await fc.assert(fc.property(fc.nat(0xffffffff), (address) => assert.equal(parseIpv4(formatIp(address)), address)))
     assert.equal(parseIpv4('010.001.000.255'), 0x0a0100ff)
   })
 
@@ -25,8 +25,8 @@ suite('IP addresses', () => {
     test(`not an IPv4 address: ${JSON.stringify(text)}`, () => assert.equal(parseIpv4(text), -1))
   }
 
-  test('IPv6 addresses round-trip in canonical form', () => {
-    fc.assert(
+  test('IPv6 addresses round-trip in canonical form', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(0, 0, 0, 1, 0xab), { minLength: 16, maxLength: 16 }), (bytes) => {
         const text = formatIpv6(Uint8Array.from(bytes))
         assert.deepEqual(parseIpv6(text), Uint8Array.from(bytes))
@@ -37,9 +37,9 @@ suite('IP addresses', () => {
     )
   })
 
-  test('accepts the same IPv6 addresses as Node', () => {
+  test('accepts the same IPv6 addresses as Node', async () => {
     const piece = fc.constantFrom('', '0', 'ff', 'FFFF', '12345', 'g', ':', '::', '1.2.3.4', '1.2.3')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 10 }), (pieces) => {
         const text = pieces.join(':')
         assert.equal(parseIpv6(text) !== undefined, isIPv6(text), text)

@@ -56,11 +56,11 @@ test('programs are cached', () => {
   assert.equal(compileGoRegexp('a+b'), compileGoRegexp('a+b'))
 })
 
-test('the estimated size is never below that of the program', () => {
+test('the estimated size is never below that of the program', async () => {
   const { RE2JS } = loadRegexpEngine()
   const pieces = String.raw`a b . ( ( ) ) (?: (?i) (?P<n> | * + ? *? {3} {0} {2,} {0,9} {03} {,3} [ ] [^ [:alpha:] - ^ $ \Q \E \\ \) \pL \x{41} \b`
   const patterns = fc.array(fc.constantFrom(...pieces.split(' ')), { maxLength: 14, size: 'max' })
-  fc.assert(
+  await fc.assert(
     fc.property(patterns, (parts) => {
       const pattern = parts.join('')
       const { size } = patternCost(pattern)

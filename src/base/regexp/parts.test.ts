@@ -13,7 +13,7 @@ test('a list is split within what surrounds it, unless it is repeated or changes
   }
 })
 
-test('the parts are valid, and match, exactly if the whole does', () => {
+test('the parts are valid, and match, exactly if the whole does', async () => {
   const pieces = String.raw`a a b b | | | | | (a|b) (?i) * ^ $ [|] []|] \| \Q|\E ( )`.split(' ')
   const lists = fc.array(fc.constantFrom(...pieces), { minLength: 6, maxLength: 14 })
   const frames = fc.constantFrom('_', '^(_)$', '^(_)+$', '(?i:_)b', 'b|^(_)$', '(?i)_')
@@ -21,7 +21,7 @@ test('the parts are valid, and match, exactly if the whole does', () => {
   const outcome = (parts: string[]) =>
     parts.some(storedPatternError) || texts.filter((text) => parts.some((part) => compileGoRegexp(part).test(text)))
   let split = 0
-  fc.assert(
+  await fc.assert(
     fc.property(frames, lists, (frame, list) => {
       const pattern = frame.replace('_', () => list.join(''))
       const parts = patternParts(pattern, 6)

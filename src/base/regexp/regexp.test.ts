@@ -83,7 +83,7 @@ suite("Go's regular expressions", () => {
     }
   })
 
-  test("agree with JavaScript's engine on the common syntax", () => {
+  test("agree with JavaScript's engine on the common syntax", async () => {
     const piece = fc.constantFrom(
       'a',
       'b',
@@ -100,7 +100,7 @@ suite("Go's regular expressions", () => {
       '$',
       'a{2}',
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(piece, { maxLength: 8 }).map((pieces) => pieces.join('')),
         fc.string({ unit: fc.constantFrom('a', 'b', 'c'), maxLength: 12 }),
@@ -126,8 +126,8 @@ suite("Go's regular expressions", () => {
     )
   })
 
-  test('either compile or throw GoRegexpError for any input', () => {
-    fc.assert(
+  test('either compile or throw GoRegexpError for any input', async () => {
+    await fc.assert(
       fc.property(fc.string({ maxLength: 30 }), fc.string({ maxLength: 30 }), (pattern, text) => {
         try {
           compileGoRegexp(pattern).test(text)

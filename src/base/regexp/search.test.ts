@@ -18,10 +18,10 @@ const { pattern: patterns } = fc.letrec<{ pattern: string }>((tie) => ({
 }))
 const texts = fc.array(fc.constantFrom(...'aab k\u212aéÉ😀\n\udcff'), { maxLength: 8 }).map((chars) => chars.join(''))
 
-test("searches and groups agree with the library's matchers, however often a search pauses", () => {
+test("searches and groups agree with the library's matchers, however often a search pauses", async () => {
   const { RE2JS } = loadRegexpEngine()
   const manyTexts = fc.array(texts, { minLength: 30, maxLength: 30 })
-  fc.assert(
+  await fc.assert(
     fc.property(patterns, manyTexts, fc.integer({ min: 1, max: 300 }), (pattern, samples, steps) => {
       const [ours, theirs] = [compileGoRegexp(pattern), RE2JS.compile(pattern)]
       const expected = samples.map((text) => {
@@ -48,9 +48,9 @@ test("searches and groups agree with the library's matchers, however often a sea
   )
 })
 
-test('validation agrees with compiling', () => {
+test('validation agrees with compiling', async () => {
   const pieces = String.raw`a ( ) [ ] - \ \x \Q {1,5} {5,1} {0,1000} {1,1001} {01,2} {2}`.split(' ')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...pieces), { maxLength: 6 }), (parts) => {
       const pattern = parts.join('')
       const message = storedPatternError(pattern)

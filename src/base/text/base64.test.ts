@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { decodeBase64 } from './base64.ts'
 
-test('decodes encoded bytes, with or without line breaks', () => {
-  fc.assert(
+test('decodes encoded bytes, with or without line breaks', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 64 }), fc.nat(20), (bytes, breakAt) => {
       const text = Buffer.from(bytes).toString('base64')
       const broken = `${text.slice(0, breakAt)}\r\n${text.slice(breakAt)}`

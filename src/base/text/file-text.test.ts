@@ -15,9 +15,9 @@ const encoders: Record<string, (text: string) => Buffer> = {
 }
 
 for (const [encoding, save] of Object.entries(encoders)) {
-  test(`decodes a file saved as ${encoding}`, () => {
+  test(`decodes a file saved as ${encoding}`, async () => {
     const text = fc.string({ unit: 'grapheme' }).map((rest) => `{${rest.replaceAll('\r', '')}`)
-    fc.assert(fc.property(text, (written) => assert.equal(textOfFile(save(written)), written)))
+    await fc.assert(fc.property(text, (written) => assert.equal(textOfFile(save(written)), written)))
   })
 }
 

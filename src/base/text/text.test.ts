@@ -6,7 +6,7 @@ import { byteKey, bytesFromText, fold, textFromByteKey, textFromBytes } from './
 
 const keyOf = (text: string) => Buffer.from(text).toString('latin1')
 
-test('any bytes survive as text, and their valid sequences are decoded', () => {
+test('any bytes survive as text, and their valid sequences are decoded', async () => {
   const pieces = [
     [0xff],
     [0x80],
@@ -15,7 +15,7 @@ test('any bytes survive as text, and their valid sequences are decoded', () => {
     [0xf0, 0x9f],
     ...['a', 'é', '€', '\ufffd', '😀', '\u{10480}'].map((text) => [...Buffer.from(text)]),
   ]
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom(...pieces)), (parts) => {
       const bytes = Uint8Array.from(parts.flat())
       const text = textFromBytes(bytes)

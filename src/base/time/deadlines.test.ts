@@ -12,8 +12,8 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ do: fc.constant('take' as const), now: fc.nat({ max: 50 }) }),
 )
 
-test('behaves like a plain map sorted by deadline', () => {
-  fc.assert(
+test('behaves like a plain map sorted by deadline', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const deadlines = new Deadlines<number>()
       const plain = new Map<number, number>()

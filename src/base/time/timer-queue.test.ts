@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
 import { TimerQueue } from './timer-queue.ts'
 
-test('a timer queue returns items by time, and in insertion order for equal times', () => {
-  fc.assert(
+test('a timer queue returns items by time, and in insertion order for equal times', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(9)), fc.nat(9), (times, now) => {
       const queue = new TimerQueue<readonly [at: number, added: number]>()
       const all = times.map((at, added) => [at, added] as const)

@@ -20,14 +20,14 @@ test('a file lists templated policies in HCL or JSON', () => {
   }
 })
 
-test('an invalid file is refused with the reason', () => {
+test('an invalid file is refused with the reason', async () => {
   assert.throws(() => parseTemplatedFile(''), /no TemplatedPolicy block/)
   assert.throws(() => parseTemplatedFile('Policy "a" {}'), /unknown key "Policy"/)
   assert.throws(() => parseTemplatedFile('TemplatedPolicy = "a"'), /must be a block/)
   assert.throws(() => parseTemplatedFile('TemplatedPolicy "a" { Name = 1 }'), /must be a string/)
   assert.throws(() => parseTemplatedFile('TemplatedPolicy "a" { Port = "1" }'), /Unknown template variable "Port"/)
   const piece = fc.constantFrom('TemplatedPolicy ', '"a" ', '{', '}', '[', ']', 'Name ', '= ', '1 ', '\n', ',')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: piece, maxLength: 9 }), (text) => {
       try {
         parseTemplatedFile(`TemplatedPolicy ${text}`)

@@ -26,6 +26,7 @@ const ACCESSES_MAX = 64
 /** The agent accepts a transaction that is within the higher of its two limits. */
 export function txnBytesMaxOf({ DebugConfig = {} }: Cluster['settings']): number {
   const limit = Math.max(Number(DebugConfig.TxnMaxReqLen), Number(DebugConfig.KVMaxValueSize))
+  // biome-ignore lint/complexity/useMathMinMax: the limit is NaN if the settings cannot be read
   return limit < TXN_BYTES_DEFAULT ? limit : TXN_BYTES_DEFAULT
 }
 

@@ -24,7 +24,7 @@ test('node identities with a common policy index its service rules once', () => 
   assert.equal(new Set(derived).size, 1)
 })
 
-test('any mix of policies and identities decides like its rules', () => {
+test('any mix of policies and identities decides like its rules', async () => {
   const level = fc.constantFrom('read', 'write', 'deny')
   const name = fc.constantFrom('', 'a', 'ab')
   const block = fc.constantFrom('node', 'node_prefix', 'service', 'service_prefix', 'key_prefix')
@@ -40,7 +40,7 @@ test('any mix of policies and identities decides like its rules', () => {
   )
   const accesses: Access[] = ['read', 'write', 'write-any', 'read-all', 'write-prefix']
   const compile = makeCompiler('deny')
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(policy, { maxLength: 5 }), (policies) => {
       const plain = makeAuthorizer(new Permissions(policies.flatMap(({ Rules }) => parseRules(Rules))), 'deny', '')
       const [actual, expected] = [compile(policies, ''), plain].map(({ allowed }) =>

@@ -83,14 +83,14 @@ suite('explain', () => {
     assert.equal(decide({ Policies: links('p') }, [policy('p', p.Rules, ['dc2'])], web)[1], 'default-policy')
   })
 
-  test('agrees with the enforcing authorizer', () => {
+  test('agrees with the enforcing authorizer', async () => {
     const name = fc.constantFrom('', 'a', 'ab', 'b')
     const block = fc.tuple(fc.constantFrom('key', 'service', 'node'), fc.constantFrom('', '_prefix'), name)
     const level = fc.constantFrom('read', 'write', 'deny')
     const rules = fc.array(fc.tuple(block, level), { maxLength: 6 })
     const target = fc.tuple(fc.constantFrom<Resource>('key', 'service', 'node', 'intention', 'acl'), name)
     const access = fc.constantFrom<Access>('read', 'write')
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(rules, { minLength: 3, maxLength: 3 }),
         target,

@@ -45,7 +45,7 @@ function naiveTree(rules: Rule[], prefix: string, defaultPolicy: DefaultPolicy):
 }
 
 suite('permissions', () => {
-  test('match the reference implementation', () => {
+  test('match the reference implementation', async () => {
     const name = fc.string({ unit: fc.constantFrom('a', 'b', '/'), maxLength: 4 })
     const rule = fc.record({
       resource: fc.constantFrom<Resource>('key', 'node'),
@@ -54,7 +54,7 @@ suite('permissions', () => {
       level: fc.constantFrom(...LEVELS),
     })
     const access = fc.constantFrom<Access>('read', 'list', 'write')
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(rule),
         access,
@@ -74,11 +74,11 @@ suite('permissions', () => {
     )
   })
 
-  test('write-prefix matches the reference implementation', () => {
+  test('write-prefix matches the reference implementation', async () => {
     const name = fc.string({ unit: fc.constantFrom('a', '/'), maxLength: 3 })
     const level = fc.constantFrom<Level>('write', 'write', 'write', 'read', 'deny')
     const rule = fc.record({ resource: fc.constant<Resource>('key'), prefix: fc.boolean(), name, level })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(rule),
         name,

@@ -60,7 +60,7 @@ suite('parseRules', () => {
     })
   }
 
-  test('ignores formatting, comments and line endings', () => {
+  test('ignores formatting, comments and line endings', async () => {
     const name = fc.string({ unit: fc.constantFrom('a', 'é', '/', ' ', '-', '"', '\\'), maxLength: 4 })
     const rule = fc.record({
       block: fc.constantFrom('key', 'key_prefix', 'node', 'service_prefix', 'session'),
@@ -69,7 +69,7 @@ suite('parseRules', () => {
     })
     const quoted = (text: string) => `"${text.replace(/["\\]/g, '\\$&')}"`
     const ofName = (each: { block: string; name: string }) => `${each.block} ${each.name}`
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(rule, { selector: ofName }), (rules) => {
         const hcl = rules
           .map((each) => `${each.block} ${quoted(each.name)} {\n  policy = "${each.policy}"\n}`)
@@ -109,11 +109,11 @@ suite('parseRules', () => {
     }
   })
 
-  test('throws only ConsulError on arbitrary input', () => {
+  test('throws only ConsulError on arbitrary input', async () => {
     const pieces = fc.array(
       fc.constantFrom('key', '_prefix', ' "a"', '{', '}', '[', ']', 'policy', '=', '"read"', '\n', ',', '1', 'acl'),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(pieces, (text) => {
         try {
           parseRules(text.join(' '))

@@ -29,7 +29,7 @@ test('IDs are nanoseconds, and rise when the clock is set back', () => {
   assert.equal(nextBackupId(NOW, '9'.repeat(19)), '1767225600000000000')
 })
 
-test('the retention deletes only the oldest backups, and only those before the one just verified', () => {
+test('the retention deletes only the oldest backups, and only those before the one just verified', async () => {
   const name = fc.integer({ min: 0, max: 50 }).map((hours) => backupName(nextBackupId(NOW + hours * HOUR)))
   const property = fc.property(
     fc.array(name),
@@ -44,7 +44,7 @@ test('the retention deletes only the oldest backups, and only those before the o
       assert.equal(retained.length, retain === 0 ? older.length : Math.min(retain - 1, older.length))
     },
   )
-  fc.assert(property, { seed: 35 })
+  await fc.assert(property, { seed: 35 })
 })
 
 test('the health follows the age of the last good backup, and the failures since', () => {
@@ -83,7 +83,7 @@ test("after the restore of another cluster's snapshot, the backup of the replace
   assert.deepEqual([latest(GOOD, FRESH), latest(lost, GOOD), latest(undefined, GOOD)], [GOOD, GOOD, GOOD])
 })
 
-test('any stored value is either no record, or one that has a status and a next ID', () => {
+test('any stored value is either no record, or one that has a status and a next ID', async () => {
   assert.deepEqual(parseBackupRecord(Buffer.from(JSON.stringify(GOOD))), GOOD)
   const value = fc.oneof(fc.jsonValue(), fc.double(), fc.maxSafeNat())
   const changed = <T extends object>(base: T) =>
@@ -103,5 +103,5 @@ test('any stored value is either no record, or one that has a status and a next 
     assert.ok(Date.parse(backupStatus('snapshot-agent', parsed, NOW).NextAttempt) >= NOW)
     assert.match(nextBackupId(NOW, parsed.LastSuccess?.ID), /^\d{19}$/)
   })
-  fc.assert(property, { seed: 35, numRuns: 2_000 })
+  await fc.assert(property, { seed: 35, numRuns: 2_000 })
 })

@@ -346,7 +346,7 @@ suite('prepared queries', () => {
   })
 })
 
-test('no policy empties an answer, returns an instance in maintenance, or prefers an unhealthy one', () => {
+test('no policy empties an answer, returns an instance in maintenance, or prefers an unhealthy one', async () => {
   const instance = fc.record({
     at: fc.constantFrom('east/a', 'east/b', 'west/a', '/a', ''),
     status: fc.constantFrom('passing', 'warning', 'critical', 'node', 'service'),
@@ -362,7 +362,7 @@ test('no policy empties an answer, returns an instance in maintenance, or prefer
     },
     { requiredKeys: [] },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(instance, { maxLength: 8 }), policies, fc.boolean(), (instances, policy, onlyPassing) => {
       const cluster = catalog(instances, { OnlyPassing: onlyPassing })
       const healthy = setOf(lookUp(cluster, { ...DEFAULT_ZONE, onlyPassing }))

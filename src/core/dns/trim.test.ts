@@ -66,8 +66,8 @@ suite('response trimming', () => {
     assert.equal(message.answers.length, 5)
   })
 
-  test('keeps as many answers as fit, for any size', () => {
-    fc.assert(
+  test('keeps as many answers as fit, for any size', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 2, max: 80 }), fc.integer({ min: 513, max: 3000 }), (count, size) => {
         const message = addresses(count)
         const fewer = udp(message, size) === 'fewer'

@@ -204,12 +204,12 @@ suite('filters', () => {
     'é',
     '\udcff',
   ]
-  test('either compile or throw a ConsulError for any input', () => {
+  test('either compile or throw a ConsulError for any input', async () => {
     const text = fc.oneof(
       fc.string({ maxLength: 40 }),
       fc.array(fc.constantFrom(...parts), { maxLength: 24 }).map((some) => some.join('')),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(text, (expression) => {
         try {
           matchesNow(expression, FIELDS, ROW)
@@ -222,8 +222,8 @@ suite('filters', () => {
   })
 
   const atom = fc.constantFrom(...TRUE, ...FALSE)
-  test('follow boolean logic for and, or and not', () => {
-    fc.assert(
+  test('follow boolean logic for and, or and not', async () => {
+    await fc.assert(
       fc.property(atom, atom, atom, (a, b, c) => {
         const [x, y, z] = [passes(a), passes(b), passes(c)]
         assert.equal(passes(`(${a}) and (${b})`), x && y)
@@ -235,10 +235,10 @@ suite('filters', () => {
     )
   })
 
-  test('find long substrings', () => {
+  test('find long substrings', async () => {
     const text = (minLength: number) =>
       fc.string({ unit: fc.constantFrom(...'aaaaaaab'), minLength, maxLength: 4 * minLength, size: 'max' })
-    fc.assert(
+    await fc.assert(
       fc.property(text(17), text(100), (part, Name) => passes(`"${part}" in Name`, { Name }) === Name.includes(part)),
       { numRuns: 500 },
     )
@@ -257,7 +257,7 @@ suite('filters', () => {
   })
 })
 
-test('the usual matches are parsed without the rules for each character, to the same result or error', (t) => {
+test('the usual matches are parsed without the rules for each character, to the same result or error', async (t) => {
   const outcomeOf = (text: string) => {
     try {
       return parseFilter(text)
@@ -272,7 +272,8 @@ test('the usual matches are parsed without the rules for each character, to the 
     oneOf('b', 'b.c', '0', '01', '12', '1.5', '""', '"a b"', '"a\\"', '"a'),
     oneOf('', ' ', ' or ', ' and ', ') or ', '\n', ' x'),
   )
-  const texts = fc.sample(fc.array(match, { minLength: 1, maxLength: 3 }), 3000).map((each) => each.flat().join(''))
+  const samples = await fc.sample(fc.array(match, { minLength: 1, maxLength: 3 }), { numRuns: 3000 })
+  const texts = samples.map((each) => each.flat().join(''))
   const outcomes = texts.map(outcomeOf)
   const rule = t.mock.method(Reader.prototype, 'rule')
   parseFilter(`${`Service.ID == "${'a'.repeat(50)}" or `.repeat(100)}a == b`)

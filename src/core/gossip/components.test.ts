@@ -190,9 +190,9 @@ suite('broadcasts', () => {
     assert.deepEqual([queue.size, cleared], [0, 1])
   })
 
-  test('packets never exceed their budget and messages never exceed the limit', () => {
+  test('packets never exceed their budget and messages never exceed the limit', async () => {
     const lengths = fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1, maxLength: 40 })
-    fc.assert(
+    await fc.assert(
       fc.property(lengths, fc.integer({ min: 1, max: 120 }), fc.integer({ min: 1, max: 5 }), (all, budget, limit) => {
         const queue = new Broadcasts(() => limit)
         const transmits = all.map(() => 0)
@@ -305,14 +305,14 @@ suite('coordinates', () => {
     assert.deepEqual(once.coordinate, steady.coordinate)
   })
 
-  test('the coordinate stays valid for any input', () => {
+  test('the coordinate stays valid for any input', async () => {
     const observation = fc.record({
       Vec: fc.array(fc.double({ min: -1e300, max: 1e300, noNaN: true }), { minLength: 8, maxLength: 8 }),
       Error: fc.double({ noNaN: true }),
       Adjustment: fc.double({ noNaN: true }),
       Height: fc.double({ noNaN: true }),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(observation, fc.double({ min: 0, max: 10, noNaN: true })), { maxLength: 10 }),
         (all) => {

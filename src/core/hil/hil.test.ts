@@ -23,13 +23,13 @@ suite('interpolation', () => {
     test(JSON.stringify(template), () => assert.equal(interpolate(template, names), expected))
   }
 
-  test('concatenates literals and variables in order', () => {
+  test('concatenates literals and variables in order', async () => {
     const text = fc.string({ unit: fc.constantFrom('a', '-', '}', '"', ' ', 'é', '\n'), maxLength: 5 })
     const piece = fc.oneof(
       text.map((each) => [each, each] as const),
       fc.constantFrom(...Object.entries(names)).map(([name, value]) => [interpolation(name), value] as const),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(piece, { maxLength: 8 }), (pieces) => {
         const [template, expected] = [0, 1].map((side) => pieces.map((each) => each[side]).join(''))
         assert.equal(interpolate(template!, names), expected)
@@ -37,7 +37,7 @@ suite('interpolation', () => {
     )
   })
 
-  test('integer arithmetic matches JavaScript', () => {
+  test('integer arithmetic matches JavaScript', async () => {
     const { expression } = fc.letrec<{ expression: string }>((tie) => ({
       expression: fc.oneof(
         { maxDepth: 5 },
@@ -47,7 +47,7 @@ suite('interpolation', () => {
           .map(([a, operator, b, grouped]) => (grouped ? `(${a} ${operator} ${b})` : `${a} ${operator} ${b}`)),
       ),
     }))
-    fc.assert(
+    await fc.assert(
       fc.property(expression, (text) => {
         const expected: number = new Function(`return ${text}`)()
         fc.pre(Number.isSafeInteger(expected))
@@ -56,7 +56,7 @@ suite('interpolation', () => {
     )
   })
 
-  test('throws only HilError on arbitrary input', () => {
+  test('throws only HilError on arbitrary input', async () => {
     const unit = fc.constantFrom(
       '\x24{',
       '}',
@@ -79,7 +79,7 @@ suite('interpolation', () => {
       '&&',
       ',',
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit, maxLength: 30 }), (template) => {
         try {
           assert.equal(typeof interpolate(template, names), 'string')

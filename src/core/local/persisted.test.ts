@@ -111,8 +111,8 @@ suite('local: persistence', () => {
     assert.equal(bench.local.ttls(), 1)
   })
 
-  test('tolerates arbitrary file contents', () => {
-    fc.assert(
+  test('tolerates arbitrary file contents', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.jsonValue()),
         fc.array(fc.jsonValue()),

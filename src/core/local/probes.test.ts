@@ -154,13 +154,13 @@ suite('interval checks', () => {
     assert.equal(bench.row('h')?.Output, '')
   })
 
-  test('a check never has two attempts in flight', () => {
+  test('a check never has two attempts in flight', async () => {
     const step = fc.record({
       what: fc.constantFrom('register', 'remove', 'answer', 'wait'),
       id: fc.constantFrom('a', 'b'),
       pick: fc.nat(5),
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const bench = new Bench()
         const inFlight = new Map<number, string>()

@@ -37,8 +37,8 @@ suite('local: anti-entropy against a model', () => {
     fc.record({ do: fc.constant('wait' as const), ms: fc.integer({ min: 1, max: 100_000 }) }),
   )
 
-  test('the catalog converges on the local state after any sequence of events', () => {
-    fc.assert(
+  test('the catalog converges on the local state after any sequence of events', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const bench = new Harness({ checkUpdateInterval: 0 })
         bench.step({ kind: 'start' })

@@ -53,9 +53,9 @@ suite('JWT validity period', () => {
     assert.equal(isValid({}, 1000), false)
   })
 
-  test('is one contiguous, finite interval', () => {
+  test('is one contiguous, finite interval', async () => {
     const time = fc.option(fc.integer({ min: 1, max: 2000 }), { nil: undefined })
-    fc.assert(
+    await fc.assert(
       fc.property(time, time, time, (exp, nbf, iat) => {
         const good = Array.from({ length: 2500 }, (_, now) => now).filter((now) => isValid({ exp, nbf, iat }, now))
         assert.equal(good.length, good.length && good.at(-1)! - good[0]! + 1)
@@ -104,7 +104,7 @@ suite('claim mapping', () => {
   })
 })
 
-test('only matching rules apply, and only valid names are bound', () => {
+test('only matching rules apply, and only valid names are bound', async () => {
   const config = configured({ ClaimMappings: { name: 'name' }, ListClaimMappings: { groups: 'groups' } })
   const blank = blankIdentity(config)
   const types = ['service', 'node', 'role'] as const
@@ -117,7 +117,7 @@ test('only matching rules apply, and only valid names are bound', () => {
     assert.equal(bindingRuleError(each, blank) === undefined, each.BindName !== 'never')
   }
   const word = fc.string({ unit: fc.constantFrom('a', 'B', '-', '_', ' ', '9', '/', '\x24{', '}'), maxLength: 6 })
-  fc.assert(
+  await fc.assert(
     fc.property(word, fc.boolean(), fc.constantFrom(...types), (name, isIn, type) => {
       const identity = identityOfClaims(config, { values: { name }, lists: { groups: isIn ? ['in'] : [] } })
       const ofType = rules.filter(({ BindType }) => BindType === type)

@@ -29,8 +29,8 @@ suite('SPIFFE IDs', () => {
     }
   })
 
-  test('round-trip any service name', () => {
-    fc.assert(
+  test('round-trip any service name', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme', minLength: 1 }), (service) => {
         const id: MeshId = { kind: 'service', ...dc, partition: 'default', namespace: 'default', service }
         assert.deepEqual(parseMeshId(meshIdText(id)), id)

@@ -63,8 +63,8 @@ function mustWake(read: string, before: View, after: View): boolean {
   return !/^(key|list) /.test(read) || JSON.stringify(before.rows) !== JSON.stringify(after.rows)
 }
 
-test('a blocking query is woken whenever its index rises', () => {
-  fc.assert(
+test('a blocking query is woken whenever its index rises', async () => {
+  await fc.assert(
     fc.property(fc.nat(), (seed) => {
       const replay = new Replay()
       const { store } = replay.cluster

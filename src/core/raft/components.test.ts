@@ -18,8 +18,8 @@ suite('majorities', () => {
     }
   })
 
-  test('reachedByMajority returns the largest value that a majority reaches', () => {
-    fc.assert(
+  test('reachedByMajority returns the largest value that a majority reaches', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(20), { minLength: 1, maxLength: 7 }), (values) => {
         const reached = reachedByMajority(values.slice(), 0)
         const count = (bound: number) => values.filter((value) => value >= bound).length
@@ -111,8 +111,8 @@ suite('the log', () => {
   })
 })
 
-test('unsettled tickets drain once and in order', () => {
-  fc.assert(
+test('unsettled tickets drain once and in order', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 3000 }), { maxLength: 12 }), (settles) => {
       const tickets = new Tickets()
       let pushed = 0
@@ -150,7 +150,7 @@ suite('configurations', () => {
     assert.equal(applyChange(start, { kind: 'add-voter', ...serverOf(1) }), start)
   })
 
-  test('one change moves at most one voter, so old and new majorities overlap', () => {
+  test('one change moves at most one voter, so old and new majorities overlap', async () => {
     const change: fc.Arbitrary<ServerChange> = fc.oneof(
       fc.record({ kind: fc.constant('add-voter' as const), id: server(), address: server() }),
       fc.record({ kind: fc.constant('add-nonvoter' as const), id: server(), address: server() }),
@@ -159,7 +159,7 @@ suite('configurations', () => {
     )
     const voters = ({ servers }: Configuration) =>
       new Set(servers.filter(({ suffrage }) => suffrage === 'voter').map(({ id }) => id))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 20 }), (changes) => {
         let current = votersOf(3)
         for (const each of changes) {

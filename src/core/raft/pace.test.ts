@@ -57,8 +57,8 @@ suite('catch-up throttling', () => {
     assert(pausedMs > 0 && pausedMs <= (tookMs / (BURST * 200)) * PAUSE_MS_MAX)
   })
 
-  test('at most triples the time that a follower needs to catch up', () => {
-    fc.assert(
+  test('at most triples the time that a follower needs to catch up', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1000, max: 50_000 }),
         fc.double({ min: 0.1, max: 50, noNaN: true }),

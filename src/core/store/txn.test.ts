@@ -280,9 +280,9 @@ const anyOp: fc.Arbitrary<TxnOp> = fc.oneof(
     .map(([verb, on, Status]) => check(verb, on, 'c', { Status })),
 )
 
-test('any transaction is atomic', () => {
+test('any transaction is atomic', async () => {
   let rejected = 0
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.array(anyOp, { maxLength: 5 }), { maxLength: 6 }), (transactions) => {
       const store = emptyStore()
       const commits: number[] = []
@@ -302,8 +302,8 @@ test('any transaction is atomic', () => {
   assert.ok(rejected > 50, `only ${rejected} were refused`)
 })
 
-test('a single-write transaction has the same effect as the plain command, including indexes', () => {
-  fc.assert(
+test('a single-write transaction has the same effect as the plain command, including indexes', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(fc.constantFrom('set', 'delete', 'delete-tree', 'cas'), keys, fc.nat(14)), { maxLength: 8 }),
       (writes) => {

@@ -18,7 +18,7 @@ const { element } = fc.letrec<{ element: string }>((tie) => ({
 }))
 
 test('parsing in slices gives the same result as parsing at once', async () => {
-  const property = fc.asyncProperty(element, async (content) => {
+  const property = fc.property(element, async (content) => {
     const document = `<?xml version="1.0"?><root xmlns="urn:test">${content}</root>`
     const whole = await parseXml(document, Infinity)
     assert.notEqual(whole, undefined)
@@ -41,7 +41,7 @@ test('malformed input never throws', async () => {
     '<constructor/>',
     '<__proto__/>',
   ]
-  const property = fc.asyncProperty(fc.array(fc.constantFrom(...parts, '1', 'length', '<')), async (chosen) => {
+  const property = fc.property(fc.array(fc.constantFrom(...parts, '1', 'length', '<')), async (chosen) => {
     for (const sliceLength of [1, Infinity]) {
       const document = (await parseXml(`<a>${chosen.join('')}</a>`, sliceLength)) ?? ''
       assert.equal(typeof xmlText(document, 'a', 'item'), 'string')

@@ -81,7 +81,7 @@ test('a stream round-trips at any length and chunk size, and detects truncation'
   const cipher = newCipher()
   const around = fc.constantFrom(0, 1, 2 ** 18 - 1, 2 ** 18, 2 ** 18 + 1, 2 ** 19, 600_000)
   await fc.assert(
-    fc.asyncProperty(around, fc.integer({ min: 1, max: 300_000 }), async (length, piece) => {
+    fc.property(around, fc.integer({ min: 1, max: 300_000 }), async (length, piece) => {
       const plain = Buffer.alloc(length, 'abcdefg')
       const pieces = function* (all: Buffer) {
         for (let at = 0; at < all.length; at += piece) yield all.subarray(at, at + piece)

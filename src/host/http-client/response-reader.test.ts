@@ -151,8 +151,8 @@ const responses = fc
   })
 
 suite('ResponseReader, with generated responses', () => {
-  test('parses a response correctly however it is fragmented', () => {
-    fc.assert(
+  test('parses a response correctly however it is fragmented', async () => {
+    await fc.assert(
       fc.property(responses, cuts, ({ bytes, ...expected }, pieces) => {
         assert.deepEqual(read(bytes, { cuts: pieces }), expected)
       }),
@@ -160,7 +160,7 @@ suite('ResponseReader, with generated responses', () => {
     )
   })
 
-  test('parses a corrupted response the same at once and in fragments, and returns no more bytes than it received', () => {
+  test('parses a corrupted response the same at once and in fragments, and returns no more bytes than it received', async () => {
     const damaged = fc
       .record({
         response: responses,
@@ -176,7 +176,7 @@ suite('ResponseReader, with generated responses', () => {
         changed[offset] = byte
         return changed
       })
-    fc.assert(
+    await fc.assert(
       fc.property(damaged, cuts, (bytes, pieces) => {
         const atOnce = read(bytes)
         assert.deepEqual(read(bytes, { cuts: pieces }), atOnce)

@@ -67,7 +67,7 @@ test('resolves every form of relative reference', () => {
   }
 })
 
-test('any input is either rejected or yields a request line without control characters', () => {
+test('any input is either rejected or yields a request line without control characters', async () => {
   const text = fc.oneof(
     fc.uint8Array().map((bytes) => Buffer.from(bytes).toString('latin1')),
     fc
@@ -95,7 +95,7 @@ test('any input is either rejected or yields a request line without control char
       .map((parts) => parts.join('')),
   )
   const base = parseUrl('http://a/b')
-  fc.assert(
+  await fc.assert(
     fc.property(text, (input) => {
       for (const read of [() => parseUrl(input), () => resolveUrl(base, input)]) {
         try {

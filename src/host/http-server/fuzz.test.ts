@@ -87,7 +87,7 @@ const LAST = 'GET /last HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n'
 suite('pipelined requests', () => {
   test('are parsed the same however the stream is fragmented', async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(anyRequest, { maxLength: 6 }),
         fc.array(fc.nat({ max: 1500 }), { maxLength: 12 }),
         async (requests, cuts) => {
@@ -112,7 +112,7 @@ suite('pipelined requests', () => {
       fc.constantFrom('', '\r\n', '\n', ' ', ':', '\0', '\xff', '0', 'Content-Length: 3\r\n'),
     )
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(anyRequest, { minLength: 1, maxLength: 4 }),
         fc.array(change, { minLength: 1, maxLength: 4 }),
         async (requests, changes) => {

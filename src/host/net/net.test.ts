@@ -100,9 +100,9 @@ const waitClosed = (socket: Socket) => new Promise((resolve) => socket.once('clo
 const echo: MessageHandler = (message) => message.slice()
 
 suite('messages over tcp', () => {
-  test('messages are reassembled however the stream is fragmented', () => {
+  test('messages are reassembled however the stream is fragmented', async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 8 })
-    fc.assert(
+    await fc.assert(
       fc.property(messages, fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }), (sent, cuts) => {
         const stream = Buffer.concat(sent.map(frame))
         const received: Uint8Array[] = []

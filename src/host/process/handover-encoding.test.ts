@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { deserialize } from 'node:v8'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { encodeHandover } from './handover-encoding.ts'
 
 const copy = (value: unknown) => deserialize(encodeHandover(value))
@@ -15,10 +15,10 @@ test('the bytes are those that v8.serialize writes in Node.js 20 to 26', () => {
   )
 })
 
-test('any plain data comes back as structuredClone copies it', () => {
+test('any plain data comes back as structuredClone copies it', async () => {
   const kinds = { withBigInt: true, withDate: true, withMap: true, withSet: true, withTypedArray: true }
   const unit = fc.integer({ min: 0, max: 0xffff }).map((code) => String.fromCharCode(code))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.anything({ ...kinds, key: fc.string(), stringUnit: unit }), (value) => {
       assert.deepEqual(copy(value), structuredClone(value))
     }),

@@ -1,7 +1,7 @@
 /** A client agent's record is read whole, whichever release wrote it, and no content of the file stops the agent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { splitHostPort } from '../../base/net/host-port.ts'
 import { type ClientRecord, parseClientRecord } from './client-record.ts'
 import { parseIdentity } from './identity.ts'
@@ -28,7 +28,7 @@ test('the file of release 0.5.0 has the IDs, and no join list', () => {
   assert.deepEqual(parseClientRecord(`${JSON.stringify(IDS)}\n`), { ...IDS, ...empty, JoinList: undefined })
 })
 
-test('any content yields a record with usable addresses', () => {
+test('any content yields a record with usable addresses', async () => {
   const field = fc.constantFrom(...Object.keys(RECORD))
   const value = fc.oneof(fc.jsonValue(), fc.array(fc.constantFrom('a:1', ':', '10.0.0.1:0', '10.0.0.1:99999', '')))
   const damaged = fc.tuple(field, value).map(([name, content]) => JSON.stringify({ ...RECORD, [name]: content }))
@@ -37,7 +37,7 @@ test('any content yields a record with usable addresses', () => {
     assert.deepEqual(parseClientRecord(JSON.stringify(record)), record)
     for (const { port } of record.Servers.map(splitHostPort)) assert.ok(port > 0 && port < 65_536)
   }
-  fc.assert(fc.property(fc.oneof(damaged, fc.json(), fc.string()), isUsable), {
+  await fc.assert(fc.property(fc.oneof(damaged, fc.json(), fc.string()), isUsable), {
     seed: Number(process.env.FUZZ_SEED ?? 1),
   })
 })

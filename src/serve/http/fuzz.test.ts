@@ -55,7 +55,7 @@ suite('arbitrary requests', () => {
   test('no JSON body causes an internal error', async () => {
     const api = makeTestHttpApi()
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom(...BODIES), json, async (url, value) => {
+      fc.property(fc.constantFrom(...BODIES), json, async (url, value) => {
         assert.ok((await api.request('PUT', url, { body: JSON.stringify(value) ?? '' })).status < 600)
         assert.deepEqual(api.unexpectedErrors, [])
       }),
@@ -71,7 +71,7 @@ suite('arbitrary requests', () => {
   test('no binary body causes an internal error', async () => {
     const api = makeTestHttpApi()
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom(...BODIES), fc.uint8Array({ maxLength: 40 }), async (url, body) => {
+      fc.property(fc.constantFrom(...BODIES), fc.uint8Array({ maxLength: 40 }), async (url, body) => {
         assert.ok((await api.request('PUT', url, { body })).status < 600)
         assert.deepEqual(api.unexpectedErrors, [])
       }),
@@ -104,7 +104,7 @@ suite('arbitrary requests', () => {
     )
     const url = fc.tuple(prefix, fc.array(part, { maxLength: 8 }), fc.constantFrom('', '/', '?'))
     await fc.assert(
-      fc.asyncProperty(fc.constantFrom('GET', 'PUT', 'DELETE', 'POST'), url, async (method, [start, parts, glue]) => {
+      fc.property(fc.constantFrom('GET', 'PUT', 'DELETE', 'POST'), url, async (method, [start, parts, glue]) => {
         const response = await api.request(method, start + parts.join(glue), { body: 'x' })
         assert.ok(response.status < 600)
         assert.deepEqual(api.unexpectedErrors, [])

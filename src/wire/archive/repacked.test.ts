@@ -90,10 +90,10 @@ test('a size of 8 GiB or more is read from a pax header, or in binary', () => {
     assert.deepEqual([...new TarReader().push(bytes)], [{ kind: 'file', name: 'state.bin', size }])
 })
 
-test('arbitrary extended headers are read or refused', () => {
+test('arbitrary extended headers are read or refused', async () => {
   const words = fc.constantFrom('0', '1', '9', '11', ' ', '=', '\n', '\0', 'path', 'size', '9 size=0\n', '9 path=a\n')
   const extension = fc.tuple(fc.constantFrom('x', 'g', 'L', '5'), fc.array(words))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(extension, { maxLength: 3 }), (extensions) => {
       const headers = extensions.map(([type, parts]) => entry(type, 'e', parts.join('')))
       try {

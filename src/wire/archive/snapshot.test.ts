@@ -134,12 +134,12 @@ suite('an encoded state', () => {
     )
   })
 
-  test('decodes the same however it is split into chunks', () => {
+  test('decodes the same however it is split into chunks', async () => {
     const state = Buffer.concat([...encodeState(snapshot(sampleRows()), 5)])
     const want = contents(load([state]).rows)
     assert.deepEqual(contents(load(Array.from(state, (byte) => Uint8Array.of(byte))).rows), want)
     const cuts = fc.array(fc.nat(state.length), { maxLength: 12 })
-    fc.assert(
+    await fc.assert(
       fc.property(cuts, (at) => {
         const edges = [0, ...at.sort((a, b) => a - b), state.length]
         const parts = edges.slice(1).map((edge, i) => new Uint8Array(state.subarray(edges[i], edge)))
@@ -186,7 +186,7 @@ suite('an encoded state', () => {
     })
   })
 
-  test('with random or mutated bytes causes only SnapshotError', () => {
+  test('with random or mutated bytes causes only SnapshotError', async () => {
     const state = Buffer.concat([...encodeState(snapshot(sampleRows()), 5)])
     const attempt = (bytes: Uint8Array) => {
       try {
@@ -195,10 +195,10 @@ suite('an encoded state', () => {
         assert.ok(error instanceof SnapshotError, String(error))
       }
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), (noise) => attempt(Buffer.concat([state.subarray(0, 12), noise]))),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(state.length - 1), fc.nat(255), (at, value) => {
         const bad = new Uint8Array(state)
         bad[at] = value
@@ -257,7 +257,7 @@ suite('snapshot metadata', () => {
     assert.equal(snapshotId(meta, 1795352308871.9), meta.id)
   })
 
-  test('is rejected if invalid', () => {
+  test('is rejected if invalid', async () => {
     const good = JSON.parse(Buffer.from(REAL['meta.json']!).toString())
     const bad = [
       { Version: 0 },
@@ -268,8 +268,8 @@ suite('snapshot metadata', () => {
     ]
     for (const change of bad)
       assert.throws(() => decodeMeta(Buffer.from(JSON.stringify({ ...good, ...change }))), SnapshotError)
-    fc.assert(fc.property(fc.json(), (text) => assert.throws(() => decodeMeta(Buffer.from(text)), SnapshotError)))
-    fc.assert(fc.property(fc.uint8Array(), (noise) => assert.throws(() => decodeMeta(noise), SnapshotError)))
+    await fc.assert(fc.property(fc.json(), (text) => assert.throws(() => decodeMeta(Buffer.from(text)), SnapshotError)))
+    await fc.assert(fc.property(fc.uint8Array(), (noise) => assert.throws(() => decodeMeta(noise), SnapshotError)))
   })
 })
 

@@ -45,9 +45,9 @@ test('groups keys by prefix', () => {
   assert.ok(below.keys.length > 0 && below.keyBytes <= all.keyBytes)
 })
 
-test('gives the same counts however the state is split', () => {
+test('gives the same counts however the state is split', async () => {
   const expected = tally([STATE], { depth: 2, prefix: '' })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.nat(STATE.length), { maxLength: 12 }), (at) => {
       const edges = [0, ...at.sort((a, b) => a - b), STATE.length]
       const parts = edges.slice(1).map((edge, i) => STATE.subarray(edges[i], edge))

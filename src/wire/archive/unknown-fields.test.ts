@@ -56,7 +56,7 @@ suite('a snapshot of a newer version', () => {
     assert.ok(types.indexOf(51) > types.lastIndexOf(0))
   })
 
-  test('round-trips with arbitrary unknown data', () => {
+  test('round-trips with arbitrary unknown data', async () => {
     const { text, field, value } = fc.letrec((tie) => ({
       text: fc.string({ maxLength: 8 }),
       field: fc.string({ minLength: 1, maxLength: 6 }).map((name) => `Later${name}`),
@@ -76,7 +76,7 @@ suite('a snapshot of a newer version', () => {
       fields,
       { maxKeys: 3, noNullPrototype: true },
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         unknown,
         unknown,

@@ -70,8 +70,8 @@ const message: fc.Arbitrary<Message> = fc.record(
 )
 
 suite('dns codec', () => {
-  test('round-trips with and without compression, and measures the exact size', () => {
-    fc.assert(
+  test('round-trips with and without compression, and measures the exact size', async () => {
+    await fc.assert(
       fc.property(message, fc.boolean(), (value, compress) => {
         const bytes = encodeMessage(value, compress)
         assert.equal(measureMessage(value, compress), bytes.length)
@@ -82,8 +82,8 @@ suite('dns codec', () => {
     )
   })
 
-  test('a truncated message is rejected or decodes to fewer records', () => {
-    fc.assert(
+  test('a truncated message is rejected or decodes to fewer records', async () => {
+    await fc.assert(
       fc.property(message, (value) => {
         const bytes = encodeMessage(value)
         for (let length = 0; length < bytes.length; length++) {
@@ -100,7 +100,7 @@ suite('dns codec', () => {
     )
   })
 
-  test('random and mutated bytes decode or throw DnsError', () => {
+  test('random and mutated bytes decode or throw DnsError', async () => {
     const noise = fc.uint8Array({ maxLength: 80 })
     const mutated = fc
       .tuple(message, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }))
@@ -109,7 +109,7 @@ suite('dns codec', () => {
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte
         return bytes
       })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(noise, mutated), (bytes) => {
         let read: Message
         try {

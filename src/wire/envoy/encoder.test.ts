@@ -200,7 +200,7 @@ describe('the encoder', () => {
     assert.throws(() => normalize(CLUSTER, { '@type': TYPE_URLS.listeners }), /"@type" must be/)
   })
 
-  test('whatever normalize accepts can be encoded, and the rest is a SchemaError', () => {
+  test('whatever normalize accepts can be encoded, and the rest is a SchemaError', async () => {
     const fields = [...findMessage(CLUSTER)!.fields.keys(), '__proto__', 'constructor']
     const value = fc.oneof(fc.jsonValue({ maxDepth: 2 }), fc.constantFrom('1', '1s', {}, [{}], { a: null }))
     const property = fc.property(fc.constantFrom(...fields), value, (name, value) => {
@@ -212,7 +212,7 @@ describe('the encoder', () => {
       }
       theirDecoding(CLUSTER, encode(CLUSTER, normalized))
     })
-    fc.assert(property, { seed: 1, numRuns: 200 })
+    await fc.assert(property, { seed: 1, numRuns: 200 })
   })
 })
 

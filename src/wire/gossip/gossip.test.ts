@@ -243,9 +243,9 @@ suite('gossip packets', () => {
     assert.equal(decodePacket(deep).messages.length, 0)
   })
 
-  test('corrupted packets never throw', () => {
+  test('corrupted packets never throw', async () => {
     const keyring = { keys: [SAMPLE_KEY] }
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.constantFrom(...SAMPLES),
         fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }),
@@ -267,8 +267,8 @@ suite('gossip packets', () => {
     )
   })
 
-  test('random bytes either decode or throw a decoding error', () => {
-    fc.assert(
+  test('random bytes either decode or throw a decoding error', async () => {
+    await fc.assert(
       fc.property(fc.nat(15), fc.uint8Array({ maxLength: 200 }), (type, body) => {
         const bytes = Uint8Array.of(type, ...body)
         decodePacket(bytes)

@@ -34,13 +34,13 @@ suite('lzw', () => {
     assert.ok(Buffer.from(compressLzw(plain, true)).equals(golden))
   })
 
-  test('any input round-trips', () => {
+  test('any input round-trips', async () => {
     const inputs = fc.oneof(
       fc.uint8Array({ maxLength: 300 }),
       fc.array(fc.nat(3), { maxLength: 3000 }).map((values) => Uint8Array.from(values)),
       fc.tuple(fc.nat(255), fc.nat(20_000)).map(([byte, length]) => new Uint8Array(length).fill(byte)),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(inputs, (input) => {
         assert.deepEqual(decompressLzw(compressLzw(input), input.length), input)
       }),
@@ -56,12 +56,12 @@ suite('lzw', () => {
     assert.deepEqual(decompressLzw(Uint8Array.of(bits & 255, (bits >>> 8) & 255, bits >>> 16), 9), Uint8Array.of(97))
   })
 
-  test('rejects oversized output, truncated input and invalid codes', () => {
+  test('rejects oversized output, truncated input and invalid codes', async () => {
     const packed = compressLzw(new Uint8Array(10_000))
     assert.throws(() => decompressLzw(packed, 9999), LzwError)
     assert.throws(() => decompressLzw(packed.subarray(0, -2), 10_000), /unexpected end of input/)
     assert.throws(() => decompressLzw(Uint8Array.of(0xff, 0xff), 10), /invalid code/)
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (input) => {
         try {
           assert.ok(decompressLzw(input, 5000).length <= 5000)

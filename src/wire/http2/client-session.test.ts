@@ -1,7 +1,7 @@
 /** The client's flow control and its bounds. test/interop/agent/http2-targets.ts compares the rest with Go's clients. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import fc from 'fast-check'
+import fc from '../../../test/support/fast-check.ts'
 import { data, frame, ping, ServerFrames, settings, windowUpdate } from './client.testing.ts'
 import { ClientSession } from './client-session.ts'
 import { FRAME, SETTING } from './frames.ts'
@@ -46,11 +46,11 @@ test('a server cannot cause unbounded output', () => {
   assert.ok(session.take().length < 200_000)
 })
 
-test('no frames cause an exception', () => {
+test('no frames cause an exception', async () => {
   const frames = fc
     .tuple(fc.nat(FRAME.continuation + 1), fc.nat(0x2f), fc.nat(3), fc.uint8Array({ maxLength: 12 }))
     .map((parts) => frame(...parts))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(frames, { maxLength: 4 }), (input) => {
       const { session } = started(new Uint8Array(9))
       assert.ok(session.receive(Buffer.concat(input)).length <= input.length)

@@ -109,15 +109,15 @@ function split(bytes: Buffer, sizes: number[]): Buffer[] {
   return chunks
 }
 
-test('any split of the bytes gives the same events and output', () => {
+test('any split of the bytes gives the same events and output', async () => {
   const sizes = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1 })
   const property = fc.property(fc.oneof(plausible, hostile), sizes, (bytes, chunkSizes) => {
     assert.deepEqual(serve(split(bytes, chunkSizes)), serve([bytes]))
   })
-  fc.assert(property, RUNS)
+  await fc.assert(property, RUNS)
 })
 
-test('no input throws, and each request is closed exactly once, by its last event', () => {
+test('no input throws, and each request is closed exactly once, by its last event', async () => {
   const property = fc.property(hostile, (bytes) => {
     const events = serve([bytes]).events.map((event) => event.split(' '))
     const byStream = Map.groupBy(
@@ -128,10 +128,10 @@ test('no input throws, and each request is closed exactly once, by its last even
       assert.match(ofStream.map(([kind]) => kind).join(' '), /^request( data)*( end)? (done|abort)$/)
     }
   })
-  fc.assert(property, RUNS)
+  await fc.assert(property, RUNS)
 })
 
-test('responses arrive intact, and within the windows, however the client opens them', () => {
+test('responses arrive intact, and within the windows, however the client opens them', async () => {
   const amount = fc.integer({ min: 1, max: 80_000 })
   const step = fc.tuple(fc.constantFrom(0, 1, 3, 5, 'initial' as const), amount, amount)
   const source = Buffer.from(new Uint8Array(81_000).map((_, i) => i % 251))
@@ -165,5 +165,5 @@ test('responses arrive intact, and within the windows, however the client opens 
     for (const [id, body] of bodies) assert.ok(Buffer.concat(received.get(id)!).equals(body))
     assert.equal(peer.session.streams.size, 0)
   })
-  fc.assert(property, RUNS)
+  await fc.assert(property, RUNS)
 })

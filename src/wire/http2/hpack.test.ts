@@ -105,7 +105,7 @@ suite('the examples of RFC 7541', () => {
 })
 
 suite('decoder', () => {
-  test('Huffman decoding inverts encoding', () => {
+  test('Huffman decoding inverts encoding', async () => {
     const codes = huffmanCodes().map((code, symbol) => code.toString(2).padStart(CODE_BITS[symbol]!, '0'))
     const roundTrip = (plain: Uint8Array) => {
       const bits = [...plain].map((byte) => codes[byte]).join('')
@@ -114,7 +114,7 @@ suite('decoder', () => {
     }
     roundTrip(new Uint8Array(256).map((_, byte) => byte))
     roundTrip(Buffer.alloc(10_000, 'a'))
-    fc.assert(fc.property(fc.uint8Array(), roundTrip), RUNS)
+    await fc.assert(fc.property(fc.uint8Array(), roundTrip), RUNS)
   })
 
   test('invalid blocks are connection errors', () => {
@@ -149,7 +149,7 @@ suite('decoder', () => {
     assert.equal(decoder.table.bytes, 0)
   })
 
-  test('random bytes are decoded or rejected', () => {
+  test('random bytes are decoded or rejected', async () => {
     const property = fc.property(fc.array(fc.uint8Array()), (blocks) => {
       const decoder = new HpackDecoder()
       try {
@@ -159,7 +159,7 @@ suite('decoder', () => {
       }
       assert.ok(decoder.table.bytes <= TABLE_BYTES_MAX)
     })
-    fc.assert(property, RUNS)
+    await fc.assert(property, RUNS)
   })
 })
 
@@ -186,7 +186,7 @@ suite('encoder', () => {
     assert.deepEqual(fields, [['a', '\xc3\xa9  b']])
   })
 
-  test('the decoder gets every field, whatever table sizes the peer sets', () => {
+  test('the decoder gets every field, whatever table sizes the peer sets', async () => {
     const name = fc.oneof(
       fc.constantFrom(':status', 'date', 'location', 'x-consul-index', 'x-other'),
       fc.nat(100).map((n) => `x-consul-${n}`),
@@ -205,6 +205,6 @@ suite('encoder', () => {
         assert.ok(decoder.table.bytesMax <= (limits.at(-1) ?? TABLE_BYTES_MAX))
       }
     })
-    fc.assert(property, RUNS)
+    await fc.assert(property, RUNS)
   })
 })

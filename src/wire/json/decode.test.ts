@@ -40,8 +40,8 @@ function errorOf(input: string, decode: Decode<unknown> = untyped): string {
 }
 
 suite('parser', () => {
-  test('parses any JSON like JSON.parse', () => {
-    fc.assert(
+  test('parses any JSON like JSON.parse', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.constantFrom(undefined, 2, '\t'), (value, space) => {
         const input = JSON.stringify(value, null, space)
         assert.deepEqual(read(input, untyped), JSON.parse(input))
@@ -56,9 +56,9 @@ suite('parser', () => {
     }
   })
 
-  test('arbitrary bytes are either parsed or rejected with a JsonError', () => {
+  test('arbitrary bytes are either parsed or rejected with a JsonError', async () => {
     const bytes = fc.oneof(fc.uint8Array({ maxLength: 20 }), fc.string({ maxLength: 20 }).map(encode))
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, (input) => {
         try {
           parseJson(input)
@@ -244,7 +244,7 @@ suite('structs', () => {
     assert.match(errorOf('[]', outer), /array into Go value of type structs\.Outer$/)
   })
 
-  test('arbitrary JSON is either decoded or rejected with a JsonError', () => {
+  test('arbitrary JSON is either decoded or rejected with a JsonError', async () => {
     const names = fc.constantFrom('Inner', 'Own', 'Flag', 'Port', 'name', '__proto__', 'x')
     const values = fc.letrec<{ json: Json }>((tie) => ({
       json: fc.oneof(
@@ -253,7 +253,7 @@ suite('structs', () => {
         fc.array(fc.tuple(names, tie('json'))).map((pairs) => Object.fromEntries(pairs)) as fc.Arbitrary<never>,
       ),
     })).json
-    fc.assert(
+    await fc.assert(
       fc.property(values, (value) => {
         try {
           read(JSON.stringify(value), outer)
@@ -302,8 +302,8 @@ suite('decoding in time slices', () => {
   })).json
   const decoders: Decode<unknown>[] = [untyped, outer, map(list(textMap, '[]m'), 'map[string][]m'), texts]
 
-  test('the result does not depend on the slice boundaries', () => {
-    fc.assert(
+  test('the result does not depend on the slice boundaries', async () => {
+    await fc.assert(
       fc.property(values, sizes, fc.constantFrom(undefined, 1), (value, { windowBytes }, space) => {
         const bytes = encode(JSON.stringify(value, null, space))
         for (const decode of decoders) {
@@ -314,12 +314,12 @@ suite('decoding in time slices', () => {
     )
   })
 
-  test('malformed input fails with the same error as without slices', () => {
+  test('malformed input fails with the same error as without slices', async () => {
     const change = fc.record({ at: fc.nat(), cut: fc.nat({ max: 3 }), by: fc.uint8Array({ maxLength: 3 }) })
     const put = fc.constantFrom(
       ...['"', '\\', '\\u12', '{', '}', '[', ']', ',', ':', '-', '1.', '1e', 'tru', ' '].map(encode),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(values, fc.oneof(change, fc.tuple(change, put)), sizes, (value, how, { windowBytes }) => {
         const bytes = encode(JSON.stringify(value))
         const [{ at, cut, by }, more] = Array.isArray(how) ? how : [how, new Uint8Array(0)]

@@ -21,9 +21,9 @@ import {
 import { JsonParser } from './parse.ts'
 
 suite('strings', () => {
-  test('a long string is escaped like its parts', () => {
+  test('a long string is escaped like its parts', async () => {
     const chars = fc.constantFrom(...'a"\\<\n\b\0\x7fé\u2028\u2029😀', '\udcff')
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(chars, { minLength: 1 }), (parts) => {
         const part = parts.join('')
         const count = Math.ceil(70_000 / part.length)
@@ -47,8 +47,8 @@ suite('strings', () => {
     assert.equal(jsonText('😀\ud83d'), '"😀\\ufffd"')
   })
 
-  test('any string parses back to its well-formed version', () => {
-    fc.assert(
+  test('any string parses back to its well-formed version', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: codePoint }), (input) => {
         assert.equal(JSON.parse(jsonText(input)), input.toWellFormed())
       }),
@@ -108,8 +108,8 @@ suite('indentation', () => {
     )
   })
 
-  test('matches JSON.stringify', () => {
-    fc.assert(
+  test('matches JSON.stringify', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), (value) => {
         const compact = JSON.stringify(value)
         assert.equal(indentJson(compact), JSON.stringify(JSON.parse(compact), null, 4))

@@ -17,12 +17,12 @@ const token = record({
   Remote: record({ Partition: text, Datacenter: text, Locality: fc.option(record({ Region: text, Zone: text })) }),
 })
 
-test('a token survives encoding, line wrapping, indentation and surrounding space', () => {
+test('a token survives encoding, line wrapping, indentation and surrounding space', async () => {
   const property = fc.property(token, (value) => {
     const wrapped = encodePeeringToken(value).replace(/.{76}/g, '$&\r\n \t')
     assert.deepEqual(decodePeeringToken(` ${wrapped}\n`), value)
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })
 
 test('fields of later versions are ignored, and omitted ones are empty', () => {
@@ -35,7 +35,7 @@ test('fields of later versions are ignored, and omitted ones are empty', () => {
   )
 })
 
-test('any other input gives a token with all its fields, or a JsonError', () => {
+test('any other input gives a token with all its fields, or a JsonError', async () => {
   const fields = ['CA', 'ServerAddresses', 'ServerName', 'PeerID', 'Remote']
   const documents = fc.oneof(fc.jsonValue(), fc.dictionary(fc.constantFrom(...fields), fc.jsonValue({ maxDepth: 2 })))
   const encoded = documents.map((value) => Buffer.from(JSON.stringify(value)).toString('base64'))
@@ -51,5 +51,5 @@ test('any other input gives a token with all its fields, or a JsonError', () => 
       assert.equal(typeof each, 'string')
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 1_000 })
+  await fc.assert(property, { seed: 1, numRuns: 1_000 })
 })

@@ -107,8 +107,8 @@ suite('integers', () => {
     )
   })
 
-  test('round-trip', () => {
-    fc.assert(
+  test('round-trip', async () => {
+    await fc.assert(
       fc.property(fc.maxSafeInteger(), (value) => {
         assert.equal(
           read(
@@ -119,7 +119,7 @@ suite('integers', () => {
         )
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt({ min: I64_MIN, max: U64_MAX }), (value) => {
         assert.equal(
           read(
@@ -205,8 +205,8 @@ suite('strings and bytes', () => {
     }
   })
 
-  test('preserve all bytes, including invalid UTF-8', () => {
-    fc.assert(
+  test('preserve all bytes, including invalid UTF-8', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         const hex = write((w) => w.bytes(bytes))
         const text = read(hex, (r) => r.text())
@@ -220,7 +220,7 @@ suite('strings and bytes', () => {
         )
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: codePoint, maxLength: 60 }), (text) => {
         assert.equal(
           read(
@@ -258,9 +258,9 @@ suite('strings and bytes', () => {
     assert.equal(new Reader(shared, 0, shared.length, true).bytes()!.buffer, shared.buffer)
   })
 
-  test('interned reads equal plain reads, whatever is cached', () => {
+  test('interned reads equal plain reads, whatever is cached', async () => {
     const known = fc.constantFrom('', 'node-1', 'node-2', 'nöde', '\ufffd', '\0', 'a'.repeat(31), 'b'.repeat(32))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.oneof(known, fc.string({ unit: codePoint, maxLength: 40 }))), (texts) => {
         const bytes = encodeWith((w) => {
           for (const text of texts) w.text(text)
@@ -271,7 +271,7 @@ suite('strings and bytes', () => {
         assert.equal(recurring.at, plain.at)
       }),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 600, size: 'max' }), { maxLength: 8 }), (values) => {
         for (const dialect of ['plain', 'event'] as const) {
           const w = new Writer(64, dialect)
@@ -402,7 +402,7 @@ suite('other values', () => {
     )
   })
 
-  test('any value round-trips', () => {
+  test('any value round-trips', async () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 4 },
@@ -414,7 +414,7 @@ suite('other values', () => {
         fc.dictionary(fc.string(), tie('value'), { maxKeys: 20, noNullPrototype: true }),
       ),
     }))
-    fc.assert(
+    await fc.assert(
       fc.property(value, (each) => {
         const bytes = encodeWith((w) => untyped.write(w, each))
         const reader = new Reader(bytes)
@@ -467,7 +467,7 @@ suite('hostile input', () => {
     }
   })
 
-  test('random bytes throw only MsgpackError', () => {
+  test('random bytes throw only MsgpackError', async () => {
     const reads = [
       (r: Reader) => r.any(),
       (r: Reader) => r.skip(),
@@ -477,7 +477,7 @@ suite('hostile input', () => {
       (r: Reader) => r.text(),
       (r: Reader) => r.bytes(),
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...reads), fc.uint8Array({ maxLength: 60 }), (each, bytes) => {
         try {
           each(new Reader(bytes))

@@ -16,9 +16,9 @@ const rows = fc.array(
   }),
 )
 
-test('any slice size gives the same bytes and the same value as one step', () => {
+test('any slice size gives the same bytes and the same value as one step', async () => {
   const replies = fc.record({ First: rows, Index: fc.nat(), Second: rows })
-  fc.assert(
+  await fc.assert(
     fc.property(replies, fc.integer({ min: 1, max: 300 }), (value, sliceBytes) => {
       const write = (w: Writer) => reply.write(w, value)
       assert.deepEqual(Buffer.from(drain(encodeInSlices(write, sliceBytes))), Buffer.from(encodeWith(write)))
@@ -72,11 +72,11 @@ const embedded = <T>(codec: Codec<T>): Codec<T> => ({
   read: (r) => codec.read(r.embedded(r.bytes()!)),
 })
 
-test('embedded values are sliced too, and limits are charged as in one step', () => {
+test('embedded values are sliced too, and limits are charged as in one step', async () => {
   const codec = embedded(struct({ A: text, B: embedded(list(row)), C: list(row) }))
   const allowance = { nesting: 9, values: 1e6, textBytes: 1e6, allTextBytes: 1e6, freeKeys: 1, extraKeys: 1e6 }
   const values = fc.record({ A: fc.string(), B: rows, C: rows })
-  fc.assert(
+  await fc.assert(
     fc.property(values, fc.integer({ min: 1, max: 300 }), (value, sliceBytes) => {
       const bytes = encodeWith((w) => codec.write(w, value))
       assert.deepEqual(Buffer.from(drain(encodeInSlices((w) => codec.write(w, value), sliceBytes))), Buffer.from(bytes))
@@ -98,8 +98,8 @@ test('a long string before a long list is not decoded for every slice', () => {
   assert.ok([...decodeInSlices(new Reader(bytes), codec.read, 1000)].length <= 3)
 })
 
-test('a free-form value is sliced too, and what is read again does not count against the size of the message', () => {
-  fc.assert(
+test('a free-form value is sliced too, and what is read again does not count against the size of the message', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), fc.integer({ min: 1, max: 100 }), (value, sliceBytes) => {
       const write = (w: Writer) => untyped.write(w, value)
       const bytes = encodeWith(write)

@@ -58,12 +58,12 @@ suite('ValueScanner', () => {
     assert.deepEqual(found, boundaries())
   })
 
-  test('finds the same boundaries for any chunking', () => {
+  test('finds the same boundaries for any chunking', async () => {
     const cuts = fc.array(fc.nat(STREAM.length), { maxLength: STREAM.length })
     const property = fc.property(cuts, (at) =>
       assert.deepEqual(scan([0, ...at.sort((a, b) => a - b), STREAM.length]), boundaries()),
     )
-    fc.assert(property)
+    await fc.assert(property)
     assert.deepEqual(scan(Array.from({ length: STREAM.length + 1 }, (_, at) => at)), boundaries())
   })
 
@@ -77,8 +77,8 @@ suite('ValueScanner', () => {
     assert.throws(() => nested.push(bytesOf('91'.repeat(200))), { reason: 'too-large' })
   })
 
-  test('on random bytes, throws MsgpackError or agrees with the reader', () => {
-    fc.assert(
+  test('on random bytes, throws MsgpackError or agrees with the reader', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         try {
           const end = new ValueScanner(1000).push(bytes)

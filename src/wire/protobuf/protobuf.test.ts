@@ -60,8 +60,8 @@ const samples: fc.Arbitrary<Sample> = fc.record({
 })
 
 suite('protobuf', () => {
-  test('a message round-trips', () => {
-    fc.assert(
+  test('a message round-trips', async () => {
+    await fc.assert(
       fc.property(samples, (value) => {
         const plain = (of: unknown) => JSON.parse(JSON.stringify(of))
         assert.deepEqual(plain(decode(sample, encode(sample, value))), plain(value))

@@ -102,7 +102,7 @@ suite('log commands', () => {
       assert.throws(() => decodeCommand(KVS_SET.subarray(0, end)), { name: 'MsgpackError', reason: 'truncated' })
   })
 
-  test('random bytes cause only MsgpackError', () => {
+  test('random bytes cause only MsgpackError', async () => {
     const interpreted = fc.constantFrom(...Object.values(COMMAND_NUMBERS))
     const property = fc.property(interpreted, fc.uint8Array({ maxLength: 200 }), (type, body) => {
       try {
@@ -111,10 +111,10 @@ suite('log commands', () => {
         assert.ok(error instanceof MsgpackError, String(error))
       }
     })
-    fc.assert(property, { numRuns: 2000 })
+    await fc.assert(property, { numRuns: 2000 })
   })
 
-  test('a mutated command either decodes or throws MsgpackError', () => {
+  test('a mutated command either decodes or throws MsgpackError', async () => {
     const property = fc.property(
       fc.array(fc.tuple(fc.nat(KVS_SET.length - 2), fc.nat(255)), { maxLength: 4 }),
       (edits) => {
@@ -127,7 +127,7 @@ suite('log commands', () => {
         }
       },
     )
-    fc.assert(property, { numRuns: 2000 })
+    await fc.assert(property, { numRuns: 2000 })
   })
 
   const captured = vectors('fsm').filter(

@@ -28,8 +28,8 @@ const entries: fc.Arbitrary<Entry> = fc.record(
 )
 
 suite('log entries on disk', () => {
-  test('round-trip', () => {
-    fc.assert(
+  test('round-trip', async () => {
+    await fc.assert(
       fc.property(entries, (entry) => assert.deepEqual(decodeEntry(entry.index, plain(encodeEntry(entry))), entry)),
     )
   })
@@ -52,8 +52,8 @@ suite('log entries on disk', () => {
     assert.throws(() => decodeEntry(8, good), /header has index 7/)
   })
 
-  test('random bytes are rejected as corrupt', () => {
-    fc.assert(fc.property(bytes, (noise) => assert.throws(() => decodeEntry(1, noise), CorruptEntry)))
+  test('random bytes are rejected as corrupt', async () => {
+    await fc.assert(fc.property(bytes, (noise) => assert.throws(() => decodeEntry(1, noise), CorruptEntry)))
   })
 })
 
@@ -94,10 +94,10 @@ suite('the log state of data directory formats 1 and 2', () => {
 })
 
 suite('Raft configurations', () => {
-  test('round-trip', () => {
+  test('round-trip', async () => {
     const suffrage = fc.constantFrom<Suffrage>('voter', 'nonvoter', 'staging')
     const server = fc.record({ id: fc.string(), address: fc.string(), suffrage }, { noNullPrototype: true })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(server), (servers) => {
         assert.deepEqual(decodeConfiguration(encodeConfiguration({ servers })), { servers })
       }),
@@ -119,8 +119,8 @@ suite('Raft configurations', () => {
     assert.equal(hex(encodePeers({ servers })), `91ab${hex(Buffer.from('127.0.0.1:1'))}`)
   })
 
-  test('random bytes cause only MsgpackError', () => {
-    fc.assert(
+  test('random bytes cause only MsgpackError', async () => {
+    await fc.assert(
       fc.property(bytes, (noise) => {
         try {
           decodeConfiguration(noise)

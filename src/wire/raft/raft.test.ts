@@ -161,7 +161,7 @@ test('an unsupported version gets an error response, and an unknown type throws'
   assert.deepEqual(refused, [{ ok: false, error: 'no' }])
 })
 
-test('random and corrupted bytes either parse or throw MsgpackError', () => {
+test('random and corrupted bytes either parse or throw MsgpackError', async () => {
   const samples = [
     encodeRequest(append),
     encodeRequest(install),
@@ -175,7 +175,7 @@ test('random and corrupted bytes either parse or throw MsgpackError', () => {
       assert.ok(error instanceof MsgpackError, String(error))
     }
   }
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...samples),
       fc.array(fc.tuple(fc.nat(6000), fc.nat(255)), { maxLength: 4 }),

@@ -119,13 +119,13 @@ function bigints(_key: string, value: unknown): unknown {
   return typeof value === 'bigint' ? String(value) : value
 }
 
-test('requests are reassembled from any chunking', () => {
+test('requests are reassembled from any chunking', async () => {
   const codec = METHOD_CODECS['KVS.Get']
   const calls = [1, 2, 3].map((seq) =>
     encodeCall(seq, 'KVS.Get', (w) => codec.args.write(w, { Key: 'k'.repeat(seq * 100), MinQueryIndex: seq })),
   )
   const stream = Buffer.concat(calls)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1 }), (sizes) => {
       const reader = new CallReader()
       const seen: [number, string, number | undefined][] = []
@@ -162,9 +162,9 @@ test('unknown methods get the errors of net/rpc', () => {
   assert.equal(methodCodec('toString'), undefined)
 })
 
-test('arbitrary bytes throw only MsgpackError', () => {
+test('arbitrary bytes throw only MsgpackError', async () => {
   const names = Object.keys(METHOD_CODECS) as Method[]
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom(...names), fc.uint8Array({ maxLength: 200 }), (name, bytes) => {
       const header = encodeCall(1, name, (w) => w.append(bytes))
       try {
@@ -180,9 +180,9 @@ test('arbitrary bytes throw only MsgpackError', () => {
   )
 })
 
-test('corrupted Consul requests throw only MsgpackError', () => {
+test('corrupted Consul requests throw only MsgpackError', async () => {
   const files = supported.map((vector) => vectorFile('rpc', vector.request))
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom(...files),
       fc.array(fc.tuple(fc.nat(400), fc.nat(255)), { maxLength: 4 }),

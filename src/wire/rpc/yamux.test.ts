@@ -213,7 +213,7 @@ test('decodes both sides of a recorded Consul session', () => {
   assert.equal(size(a.receive(fromServer)), count(session!.serverFrames))
 })
 
-test('any chunking yields the same events', () => {
+test('any chunking yields the same events', async () => {
   const a = client()
   const streams = [a.open()!, a.open()!]
   for (const stream of streams) a.write(stream, Buffer.alloc(300, stream))
@@ -229,7 +229,7 @@ test('any chunking yields the same events', () => {
     return perStream
   }
   const expected = summary(server().receive(bytes))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1 }), (sizes) => {
       const b = server()
       const events: YamuxEvent[] = []
@@ -244,7 +244,7 @@ test('any chunking yields the same events', () => {
   )
 })
 
-test('arbitrary frames throw only YamuxError', () => {
+test('arbitrary frames throw only YamuxError', async () => {
   const frames = fc.array(
     fc.record({
       type: fc.integer({ min: 0, max: 4 }),
@@ -254,7 +254,7 @@ test('arbitrary frames throw only YamuxError', () => {
     }),
     { maxLength: 30 },
   )
-  fc.assert(
+  await fc.assert(
     fc.property(frames, fc.uint8Array({ maxLength: 60 }), (list, noise) => {
       const b = server(3)
       try {

@@ -183,7 +183,7 @@ test('nor does one with several', async () => {
   const rows = fc
     .array(fc.constantFrom(...SINGLES), { minLength: 2, maxLength: 5 })
     .map((odd) => Object.assign({}, ...odd))
-  const property = fc.asyncProperty(rows, async (odd) => assert.deepEqual(await spoiledBy(odd), []))
+  const property = fc.property(rows, async (odd) => assert.deepEqual(await spoiledBy(odd), []))
   await fc.assert(property, { numRuns: 10, endOnFailure: true })
 })
 

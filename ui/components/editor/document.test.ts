@@ -36,14 +36,14 @@ function open(text: string, extensions: Extension = []) {
   }
 }
 
-test('undo and redo lead only to texts that were shown since the last one from elsewhere', () => {
+test('undo and redo lead only to texts that were shown since the last one from elsewhere', async () => {
   const text = fc.array(fc.constantFrom('a', 'b: 1\n', 'c\r\n', 'd\r', '😀', '😁')).map((parts) => parts.join(''))
   const action = fc.oneof(
     fc.record({ insert: text, from: fc.nat(), to: fc.nat(), isPaste: fc.boolean(), pauseMs: fc.constantFrom(1, 1000) }),
     fc.record({ remote: text, bom: fc.constantFrom('', '\ufeff') }),
     fc.constantFrom(undo, redo),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.array(action, { maxLength: 30 }), (first, actions) => {
       const editor = open(first)
       let shown = [first]
@@ -68,11 +68,11 @@ test('undo and redo lead only to texts that were shown since the last one from e
   )
 })
 
-test('the cursor stays in its line, whatever happens to the others', () => {
+test('the cursor stays in its line, whatever happens to the others', async () => {
   const lines = fc.array(fc.constantFrom('a: 1\n', 'b: 2\n', '\n', 'd: 3\n')).map((parts) => parts.join(''))
   // Enough of its own that no diff would rather keep other lines.
   const own = Array.from({ length: 25 }, (_, at) => `own-${at}\n`).join('')
-  fc.assert(
+  await fc.assert(
     fc.property(lines, lines, lines, lines, (above, below, newAbove, newBelow) => {
       const editor = open(`${above}${own}c: 3\n${own}${below}`)
       editor.select(`${above}${own}c: 3`.length)

@@ -8,8 +8,8 @@ import { errorIn } from './syntax-errors.ts'
 
 const SEEDED = { seed: 1, numRuns: 1000 }
 
-test('any value survives being shown, and only control characters or invalid UTF-8 make it binary', () => {
-  fc.assert(
+test('any value survives being shown, and only control characters or invalid UTF-8 make it binary', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), (bytes) => assert.deepEqual(bytesOf(toDisplayValue(bytes)), bytes)),
     SEEDED,
   )
@@ -18,9 +18,9 @@ test('any value survives being shown, and only control characters or invalid UTF
   for (const bytes of [[0], [0xff], [97, 27]]) assert.equal(toDisplayValue(Uint8Array.from(bytes)).binary, true)
 })
 
-test('an edit changes no byte outside itself, and undoing it restores all', () => {
+test('an edit changes no byte outside itself, and undoing it restores all', async () => {
   const units = fc.array(fc.constantFrom('a', 'b\n', 'c\r\n', 'd\r'))
-  fc.assert(
+  await fc.assert(
     fc.property(fc.constantFrom('', '\ufeff'), units, units, units, (bom, head, middle, tail) => {
       const [start, removed, end] = [head.join(''), middle.join(''), tail.join('')] as const
       const plain = (text: string) => text.replace(/\r\n?/g, '\n')

@@ -55,7 +55,7 @@ test('an empty path is refused, since the servers would read it as any path', ()
   assert.deepEqual(problemsOf(PAIR, { access: 'app-aware', permissions, description: '' }), { '0.path': 'required' })
 })
 
-test('the form accepts a draft if and only if the servers accept it', () => {
+test('the form accepts a draft if and only if the servers accept it', async () => {
   const header = fc.record({
     name: fc.constantFrom('', 'x-a', 'x-b', 'x-c'),
     match: fc.constantFrom(...HEADER_MATCHES),
@@ -80,7 +80,7 @@ test('the form accepts a draft if and only if the servers accept it', () => {
       .map((all) => all.map((each, key) => ({ ...newPermission([]), ...each, key }))),
     description: fc.constantFrom('', 'x'.repeat(512), '', 'é'.repeat(257)),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(name, name, fc.constantFrom('', 'west', '', '*'), drafts, (source, destination, peer, draft) => {
       const Sources = [{ Name: source, Peer: peer, ...ruleOfDraft(draft) }]
       const error = configEntryError(

@@ -10,14 +10,14 @@ const pair = (source: string, destination: string, peer = ''): Pair => ({ source
 const intention = (SourceName: string, DestinationName: string, fields: Partial<Intention> = {}) =>
   ({ SourceName, DestinationName, Precedence: precedenceOf(pair(SourceName, DestinationName)), ...fields }) as Intention
 
-test('an ID names exactly its pair, whatever the names contain', () => {
+test('an ID names exactly its pair, whatever the names contain', async () => {
   const name = fc.oneof(fc.string({ minLength: 1, unit: 'grapheme' }), fc.constantFrom('peer', 'a:b', '%3A', '*'))
   const origin = fc.oneof(
     fc.constant({ peer: '', group: '' }),
     fc.record({ peer: name, group: fc.constant('') }),
     fc.record({ peer: fc.constant(''), group: name }),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(name, name, origin, (source, destination, from) => {
       const given = { source, destination, ...from }
       assert.deepEqual(parseId(idOf(given)), given)

@@ -11,9 +11,9 @@ import { timeLeft } from './trees.ts'
 const SEEDED = { seed: 1, numRuns: 1000 }
 const flags = fc.bigInt({ min: 0n, max: 2n ** 64n - 1n })
 
-test('every key, folder and create form has a URL that leads back to it', () => {
+test('every key, folder and create form has a URL that leads back to it', async () => {
   const parts = fc.array(fc.constantFrom('a', 'edit', 'create', '', '.', '..', '%2F', '?# ', '$.'), { minLength: 1 })
-  fc.assert(
+  await fc.assert(
     fc.property(parts, fc.constantFrom('key', 'folder', 'create'), (segments, page) => {
       const name = segments.join('/') + (page === 'key' ? '' : '/')
       fc.pre(name !== '')
@@ -44,10 +44,10 @@ test("Consul's URLs and those of earlier releases are understood", () => {
   assert.deepEqual(foldersAbove('/a//b/'), ['/', '/a/', '/a//'])
 })
 
-test('the text of a draft determines it', () => {
+test('the text of a draft determines it', async () => {
   const text = fc.string({ unit: fc.constantFrom('a', '\r', '\n', '\n\n(flags: 1)') })
   const expiry = fc.constantFrom(['keep', ''], ['never', ''], ['after', '5s'])
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.boolean(), flags, expiry, (text, binary, flags, [expiry, after]) => {
       const draft = { text, binary, flags: String(flags), expiry, after } as KeyDraft
       assert.deepEqual(fromText(textOf(draft)), draft)
@@ -65,14 +65,14 @@ test('flags and durations are validated', () => {
   ])
 })
 
-test('an export is read back exactly', () => {
+test('an export is read back exactly', async () => {
   const key = fc.record({
     Key: fc.oneof(fc.string({ minLength: 1 }), fc.constant('"flags": 1')),
     Flags: flags,
     Value: fc.uint8Array(),
     ExpiresAt: fc.constantFrom(undefined, '2030-01-02T03:04:05.678Z'),
   })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(key, { selector: ({ Key }) => Key }), (keys) => {
       const plain = keys.map((each) => ({ ...each }))
       assert.deepEqual(readExported(exported(plain)), plain)

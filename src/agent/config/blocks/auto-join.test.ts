@@ -33,7 +33,7 @@ test("parses go-discover's arguments", () => {
   }
 })
 
-test('any quoted pairs are read back', () => {
+test('any quoted pairs are read back', async () => {
   const text = fc.oneof(
     syntax,
     fc.string({ unit: fc.constantFrom(...'\0\x7f\u00a0é\u2028\u{1f600}') }),
@@ -44,16 +44,16 @@ test('any quoted pairs are read back', () => {
     const written = given.map((pair) => pair.map((each) => quoteGo(each)).join('=')).join(' ')
     assert.deepEqual(parseArguments(written), Object.fromEntries(given))
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
-test('no error quotes its input, and no surroundings expose a quoted secret', () => {
+test('no error quotes its input, and no surroundings expose a quoted secret', async () => {
   const property = fc.property(syntax, syntax, (before, after) => {
     const parsed = parseAutoJoin(`provider=gce ${before}s3same${after}`)
     if (parsed.kind === 'invalid') assert.doesNotMatch(parsed.error, /s3same/)
     assert.doesNotMatch(redactAddress(`provider=gce password=${quoteGo(`${before}s3same`)}${after}`), /s3same/)
   })
-  fc.assert(property, SEEDED)
+  await fc.assert(property, SEEDED)
 })
 
 test('a command is split without a shell', () => {

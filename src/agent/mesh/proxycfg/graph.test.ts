@@ -169,11 +169,11 @@ test('an observer that is stopped while it is suspended gets nothing, and leaks 
   assert.deepEqual([state.sums, graph.size, running.size], [[], 0, 0])
 })
 
-test('random graphs with changing dependencies agree with direct evaluation, and leak nothing', () => {
+test('random graphs with changing dependencies agree with direct evaluation, and leak nothing', async () => {
   const SOURCES = 4
   const small = fc.nat(50)
   const action = fc.tuple(fc.constantFrom('set', 'set', 'observe', 'stop', 'tick'), small, small)
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(small, small, small), { maxLength: 8 }),
       fc.array(action, { size: 'medium' }),

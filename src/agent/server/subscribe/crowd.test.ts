@@ -358,8 +358,8 @@ suite('random tokens', () => {
     )
   }
 
-  test('get no instance that they may not read, and converge to all that they may', () => {
-    fc.assert(
+  test('get no instance that they may not read, and converge to all that they may', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.constantFrom('allow', 'deny'), (seed, policy) => {
         const random = seededRandom(seed)
         const { cluster, connect, register, expected, work, publisher, newPublisher } = setup()
@@ -399,9 +399,9 @@ suite('random tokens', () => {
     )
   })
 
-  test('that replace each other converge too, and add no instance that the current one may not read', () => {
+  test('that replace each other converge too, and add no instance that the current one may not read', async () => {
     let adapted = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(), fc.constantFrom('allow', 'deny'), (seed, policy) => {
         const random = seededRandom(seed)
         const { cluster, connect, register, expected, work, publisher } = setup()
@@ -447,8 +447,8 @@ suite('random tokens', () => {
     assert.ok(adapted > 200, `${adapted}`)
   })
 
-  test('count as seeing the same only if they do', () => {
-    fc.assert(
+  test('count as seeing the same only if they do', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.constantFrom('allow', 'deny'), (seed, policy) => {
         const random = seededRandom(seed)
         const [one, other] = [randomToken(random, policy), randomToken(random, policy)]

@@ -113,8 +113,8 @@ function setup(random: Random) {
 }
 
 suite('subscribers under random changes', () => {
-  test('converge to the catalog, as do blocking queries on their views', () => {
-    fc.assert(
+  test('converge to the catalog, as do blocking queries on their views', async () => {
+    await fc.assert(
       fc.property(fc.nat(), (seed) => {
         const random = seededRandom(seed)
         const { cluster, pick, register, subscriber: makeClient, work } = setup(random)

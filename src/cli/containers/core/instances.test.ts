@@ -73,7 +73,7 @@ test('a label runs nothing, and cannot forge the marks or take the name of the s
     assert.deepEqual(wanted({ ...WEB, [`SERVICE_${key}`]: value }).instances, [])
 })
 
-test('no labels make it throw, or probe another address', () => {
+test('no labels make it throw, or probe another address', async () => {
   const key = fc.constantFrom(
     'NAME',
     'ID',
@@ -96,7 +96,7 @@ test('no labels make it throw, or probe another address', () => {
     fc.constantFrom('@a.test/', '.a.test', 'http://a.test', 'a.test:1', '5s'),
     fc.string().map((text) => `/${text}`),
   )
-  fc.assert(
+  await fc.assert(
     fc.property(fc.dictionary(label, value, { maxKeys: 3 }), (labels) => {
       for (const instance of wanted({ ...WEB, ...labels }).instances) {
         const { HTTP, TCP, GRPC, TTL, Args } = instance.probe(DEFAULTS) ?? { TTL: 'none' }

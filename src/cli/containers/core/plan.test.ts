@@ -163,9 +163,9 @@ const world = fc.array(fc.option(slot, { nil: undefined }), { minLength: 4, maxL
   }),
 )
 
-test('one pass converges after any history, and no step touches a stranger or takes a healthy container out', () => {
+test('one pass converges after any history, and no step touches a stranger or takes a healthy container out', async () => {
   const history = fc.array(fc.tuple(world, fc.option(fc.nat(6)), fc.boolean()), { minLength: 1, maxLength: 6 })
-  fc.assert(
+  await fc.assert(
     fc.property(history, (rounds) => {
       const agent = new ModelAgent()
       agent.perform({ kind: 'register', service: { ID: 'db', Name: 'db', Checks: [{ CheckID: 'service:db:1' }] } })

@@ -96,12 +96,12 @@ suite('templated policies', () => {
     }
   })
 
-  test('a stored variable that was never validated cannot add rules', () => {
+  test('a stored variable that was never validated cannot add rules', async () => {
     const piece = fc.constantFrom('a', 'B', '.', '-', '"', '\\', '\n', '\x24{', '}', ' acl = "write" ', '#', '$&', 'é')
     const shape = (entry: TemplateUse, name: string) =>
       parseRules(templatedPolicy(entry)!.Rules).map((rule) => ({ ...rule, name: rule.name.replace(name, '') }))
     const templates = fc.constantFrom('service', 'node', 'api-gateway', 'workload-identity', 'dns')
-    fc.assert(
+    await fc.assert(
       fc.property(templates, fc.string({ unit: piece, maxLength: 4 }), (template, name) => {
         if (templatedPolicy(use(template, name)) === undefined) return assert.doesNotMatch(name, /^[aB.-]+$/)
         assert.deepEqual(shape(use(template, name), name), shape(use(template, 'x1'), 'x1'))

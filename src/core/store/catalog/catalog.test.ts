@@ -287,8 +287,8 @@ suite('invariants', () => {
       })
   }
 
-  test('references stay valid, indexes only grow, and cached lists are correct', () => {
-    fc.assert(
+  test('references stay valid, indexes only grow, and cached lists are correct', async () => {
+    await fc.assert(
       fc.property(fc.nat(), (seed) => {
         const replay = new Replay()
         const { cluster } = replay

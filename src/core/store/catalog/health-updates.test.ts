@@ -130,8 +130,8 @@ function randomWrite(cluster: TestCluster, random: Random): void {
 }
 
 suite('health updates', () => {
-  test('keep every subscriber consistent with the catalog', () => {
-    fc.assert(
+  test('keep every subscriber consistent with the catalog', async () => {
+    await fc.assert(
       fc.property(fc.nat(), (seed) => {
         const random = seededRandom(seed)
         const cluster = makeCluster()

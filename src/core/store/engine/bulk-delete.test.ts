@@ -74,9 +74,9 @@ function entryOf(session: number, size: number, index: number): Partial<DirEntry
 }
 
 suite('bulk deletion of KV ranges', () => {
-  test('is indistinguishable from deleting one by one', () => {
+  test('is indistinguishable from deleting one by one', async () => {
     let ranges = 0
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { minLength: 30, maxLength: 60, size: 'max' }), (actions) => {
         const [bulk, plain]: [Rows, Rows] = [memoryRows({ entriesMin: 1, reclaimPerWrite: 1 }), memoryRows(ONE_BY_ONE)]
         const snapshots: [RowsSnapshot, RowsSnapshot][] = []

@@ -297,14 +297,14 @@ suite('storing rows', () => {
     )
   })
 
-  withRows('arbitrary strings and bytes round-trip', (rows) => {
+  withRows('arbitrary strings and bytes round-trip', async (rows) => {
     const text = fc.oneof(
       fc.string({ unit: codePoint, maxLength: 30 }),
       fc
         .array(fc.constantFrom('\udc80', '\udcff', 'a', 'é', '\0', '\u{10ffff}'), { maxLength: 12 })
         .map((parts) => parts.join('')),
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         text,
         text,

@@ -8,7 +8,7 @@ import type { Rows } from './rows.ts'
 export const SESSION = '11111111-2222-3333-4444-555555555555'
 
 /** Declares a test that gets its own empty engine. */
-export function withRows(title: string, run: (rows: Rows) => void): void {
+export function withRows(title: string, run: (rows: Rows) => void | Promise<void>): void {
   test(title, () => run(memoryRows()))
 }
 

@@ -34,8 +34,8 @@ function change(changed: string): Change {
 }
 
 suite('watches', () => {
-  test('wakes the same watchers as a naive model, each once', () => {
-    fc.assert(
+  test('wakes the same watchers as a naive model, each once', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const watches = new Watches()
         const model: { watchSet: WatchSet; state: 'watching' | 'touched' | 'over'; stop: () => void }[] = []

@@ -260,7 +260,7 @@ describe('requests', () => {
   })
 })
 
-test('under any schedule, Envoy drops no traffic and ends up with every valid resource', () => {
+test('under any schedule, Envoy drops no traffic and ends up with every valid resource', async () => {
   const version = fc.constantFrom('1', '1', '1', '2')
   const maybeBad = fc.constantFrom('1', '1', '1', '1', '2', '2', 'bad')
   const listener = fc.record({
@@ -299,7 +299,7 @@ test('under any schedule, Envoy drops no traffic and ends up with every valid re
     steps: fc.array(step, { maxLength: 40, size: 'max' }),
   })
 
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(phase, { minLength: 1, maxLength: 5 }), (phases) => {
       const link = new Link()
       for (const { specs, reconnect, steps } of phases) {

@@ -82,7 +82,7 @@ function splitAsC(line: string): string[] {
   return arg === undefined ? args : [...args, arg]
 }
 
-test('no argument is syntax to cmd.exe, and each reaches a program unchanged', () => {
+test('no argument is syntax to cmd.exe, and each reaches a program unchanged', async () => {
   const argument = fc.string({ unit: fc.constantFrom(...'a \t"\\%&|<>^()!;,=é') })
   const property = fc.property(fc.array(argument), (given) => {
     const line = batchLine('up.bat', given, ENV).args.at(-1)!.slice(1, -1)
@@ -92,5 +92,5 @@ test('no argument is syntax to cmd.exe, and each reaches a program unchanged', (
     assert.doesNotMatch(expanded.replace(/"[^"]*"/g, ''), /["%&|<>^()!;,=\t]/)
     assert.deepEqual(splitAsC(expanded), ['up.bat', ...given])
   })
-  fc.assert(property, { seed: 1, numRuns: 1000 })
+  await fc.assert(property, { seed: 1, numRuns: 1000 })
 })

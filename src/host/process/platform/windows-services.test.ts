@@ -22,12 +22,12 @@ test('running is passing, stopped and paused are critical, and other states are 
   }
 })
 
-test('the result does not depend on the display language', () => {
+test('the result does not depend on the display language', async () => {
   const label = fc.string({ unit: 'grapheme' }).filter((text) => !/[:\n]/.test(text))
   const property = fc.property(fc.tuple(label, label, label), fc.integer({ min: 1, max: 7 }), (labels, state) =>
     assert.deepEqual(parseServiceQuery('web', 0, report(state, labels)), parseServiceQuery('web', 0, report(state))),
   )
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })
 
 test('a failed query is a warning, explained by its exit code', () => {

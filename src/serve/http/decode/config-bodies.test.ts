@@ -27,10 +27,10 @@ const values = fc.letrec<{ value: unknown }>((tie) => ({
   ),
 })).value
 
-test('any slice size gives the same entry or the same errors', () => {
+test('any slice size gives the same entry or the same errors', async () => {
   const entries = fc.tuple(fc.constantFrom(...KINDS), fc.dictionary(fc.constantFrom(...NAMES), values))
   let [accepted, rejected] = [0, 0]
-  fc.assert(
+  await fc.assert(
     fc.property(entries, fc.integer({ min: 1, max: 6 }), ([Kind, fields], iterations) => {
       const body = { Kind, ...fields }
       const expected = readEntry(body)

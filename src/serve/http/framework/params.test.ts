@@ -26,8 +26,8 @@ test('paths: plus is literal, bytes are preserved, unprintable characters are re
   }
 })
 
-test('arbitrary percent-encoded bytes round-trip', () => {
-  fc.assert(
+test('arbitrary percent-encoded bytes round-trip', async () => {
+  await fc.assert(
     fc.property(fc.uint8Array(), (bytes) => {
       const escaped = [...bytes].map((byte) => `%${byte.toString(16).padStart(2, '0')}`).join('')
       assert.deepEqual(bytesFromText(parseQuery(`a=${escaped}`)!.get('a')), bytes)
@@ -38,8 +38,8 @@ test('arbitrary percent-encoded bytes round-trip', () => {
   )
 })
 
-test('arbitrary strings round-trip through encode', () => {
-  fc.assert(
+test('arbitrary strings round-trip through encode', async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: 'grapheme' }), fc.string(), (name, value) => {
       const params = parseQuery(`${encodeURIComponent(name)}=${encodeURIComponent(value)}`)!
       const again = parseQuery(params.encode())!
@@ -49,7 +49,7 @@ test('arbitrary strings round-trip through encode', () => {
   )
 })
 
-test('cleanPath removes empty and dot segments', () => {
+test('cleanPath removes empty and dot segments', async () => {
   const cases: [string, string][] = [
     ['/', '/'],
     ['//', '/'],
@@ -63,7 +63,7 @@ test('cleanPath removes empty and dot segments', () => {
     ['/.a/..b', '/.a/..b'],
   ]
   for (const [path, clean] of cases) assert.equal(cleanPath(path), clean, path)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.constantFrom('a', '.', '..', '', 'b'), { maxLength: 8 }), (segments) => {
       const clean = cleanPath(`/${segments.join('/')}`)
       assert.equal(cleanPath(clean), clean)

@@ -43,11 +43,11 @@ test('matches exact paths and prefixes; the longest pattern wins', () => {
   )
 })
 
-test('agrees with the reference implementation on generated paths', () => {
+test('agrees with the reference implementation on generated paths', async () => {
   const segments = [...new Set(ROUTES.flatMap(({ pattern }) => pattern.split('/')))]
   const known = fc.constantFrom(...ROUTES.map(({ pattern }) => pattern))
   const path = fc.tuple(known, fc.array(fc.constantFrom(...segments, 'x'), { maxLength: 3 }), fc.nat(3))
-  fc.assert(
+  await fc.assert(
     fc.property(path, ([start, rest, cut]) => {
       const full = `${start}${rest.join('/')}`
       const requested = full.slice(0, full.length - cut)
