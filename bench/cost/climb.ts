@@ -72,7 +72,7 @@ export class Climb {
     const bytesMax = operation.bytesMax(path) * 0.99
     const steps: Step[] = []
     let previous: Step | undefined
-    for (let size = FIRST_SIZES[dimension]; ; ) {
+    for (let size = FIRST_SIZES[dimension]; ;) {
       const step = await this.#send(size, previous)
       steps.push(step)
       if (step.cost.pauseMs > EXCESSIVE_MS && previous !== undefined) {

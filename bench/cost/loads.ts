@@ -177,7 +177,7 @@ export async function runLoad(session: Session, { id, prepare, open }: Load, tim
 /** Waits until the server has taken all that it will. */
 async function untilIdle(session: Session): Promise<void> {
   const [server] = session.cluster.agents
-  for (let before = Number.NEGATIVE_INFINITY; server!.cpuMs() - before > SETTLE_MS / 15; ) {
+  for (let before = Number.NEGATIVE_INFINITY; server!.cpuMs() - before > SETTLE_MS / 15;) {
     before = server!.cpuMs()
     await delay(SETTLE_MS)
     await server!.ask('ping')

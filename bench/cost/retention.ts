@@ -32,7 +32,7 @@ export async function checkRetention(session: Session, cases: readonly Case[]): 
     async () => {
       const start = await session.liveBytes()
       let kept = 0
-      for (let repeats = FIRST_REPEATS; ; ) {
+      for (let repeats = FIRST_REPEATS; ;) {
         for (let n = 0; n < repeats; n++) await sendKeys(session, cases, n)
         const growth = (await session.liveBytes()).map((bytes, n) => bytes - start[n]!)
         const most = Math.max(...growth)

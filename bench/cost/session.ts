@@ -179,7 +179,7 @@ export class Session implements Target {
   async #watched<T>(work: Promise<T>, idlePollsMax: number): Promise<T | undefined> {
     const finished = work.then((value) => ({ value }))
     const cpuMs = () => this.#cluster.agents.reduce((sum, agent) => sum + agent.cpuMs(), 0)
-    for (let idlePolls = 0, before = 0; idlePolls < idlePollsMax; ) {
+    for (let idlePolls = 0, before = 0; idlePolls < idlePollsMax;) {
       const done = await Promise.race([finished, delay(POLL_MS)])
       if (done) return done.value
       await this.#ping()

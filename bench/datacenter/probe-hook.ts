@@ -33,8 +33,7 @@ export interface ProbeReply {
 
 /** `stop` writes the profile, if one was started. */
 export type ProbeCommand =
-  | { kind: 'start'; profiles?: boolean; isIdle?: boolean; rpcPorts?: number[] }
-  | { kind: 'stop'; profileFile?: string }
+  { kind: 'start'; profiles?: boolean; isIdle?: boolean; rpcPorts?: number[] } | { kind: 'stop'; profileFile?: string }
 
 /** A pause is overstated by up to this much. */
 const TICK_MS = 10

@@ -33,7 +33,7 @@ export class Lock {
     const body = { TTL: `${TTL_MS}ms` }
     const session = (await call<{ ID: string }>(this.#agent, 'PUT', 'session/create', { body })).value!.ID
     void this.#renew(session)
-    for (let index = 0; ; ) {
+    for (let index = 0; ;) {
       const entry = await this.#read(`index=${index}&wait=15s`)
       index = entry.holder ? entry.index : 0
       if (entry.holder) continue
@@ -44,7 +44,7 @@ export class Lock {
 
   /** A failed renewal does not end the lock: only `#monitor` does. */
   async #renew(session: string): Promise<void> {
-    for (let renewedAt = performance.now(), pauseMs = TTL_MS / 2; performance.now() - renewedAt <= TTL_MS; ) {
+    for (let renewedAt = performance.now(), pauseMs = TTL_MS / 2; performance.now() - renewedAt <= TTL_MS;) {
       await sleep(pauseMs)
       try {
         await call(this.#agent, 'PUT', `session/renew/${session}`, PATIENT)

@@ -135,7 +135,7 @@ function changeService(servers: Agent[]): Change[] {
 async function watchService(client: Agent): Promise<Sighting[]> {
   let [version, responses] = [0, 0]
   void (async () => {
-    for (let index = 0; ; ) {
+    for (let index = 0; ;) {
       try {
         const path = `health/service/web?index=${index}`
         const result = await call<{ Service: { Address: string } }[]>(client, 'GET', path, { timeoutMs: 600_000 })

@@ -96,7 +96,7 @@ async function changeDelays(agent: Target): Promise<number[]> {
 }
 
 async function until(agent: Target, status: string, from: string): Promise<string> {
-  for (let index = from; ; ) {
+  for (let index = from; ;) {
     const response = await fetch(`${agent.http}/v1/health/checks/watched?index=${index}&wait=60s`)
     const checks = (await response.json()) as { Status: string }[]
     index = response.headers.get('X-Consul-Index') ?? '0'

@@ -247,7 +247,7 @@ async function failover(nodes: Cluster): Promise<number> {
 /** Writes `count` keys. In-flight writes are repeated if the leader changes. */
 async function fill(up: Cluster, count: number, pathOf: (n: number) => string): Promise<void> {
   const body = 'x'.repeat(100)
-  for (let n = 0; n < count; ) {
+  for (let n = 0; n < count;) {
     const { leader } = await roles(up)
     await pipeline(leader.http, ...LOADERS, () => (n < count ? put(pathOf(n++), body) : undefined)).finished.catch(
       () => {

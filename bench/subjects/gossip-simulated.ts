@@ -401,7 +401,7 @@ function lifeguard(): void {
       const all = Array.from({ length: PAPER_SIZE }, (_, i) => sim.add(`n${i}`))
       sim.connectAll()
       const blocked = all.slice(0, slow)
-      for (const end = sim.now + TRIAL_MS; sim.now < end; ) {
+      for (const end = sim.now + TRIAL_MS; sim.now < end;) {
         for (const member of blocked) sim.block(member, pauseMs)
         sim.run(pauseMs + GAP_MS)
       }

@@ -38,7 +38,7 @@ async function fill({ txn }: Consul, dueAt: number): Promise<void> {
 
 /** Follows the keys under the prefix with blocking queries. @returns the time at which none was left */
 async function emptied({ kv }: Consul, prefix: string): Promise<number> {
-  for (let index = 0; ; ) {
+  for (let index = 0; ;) {
     const { value, meta } = await kv.keys(prefix, { index, separator: '/' })
     if (value.length === 0) return Date.now()
     index = meta.index

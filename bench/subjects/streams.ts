@@ -66,7 +66,7 @@ export async function benchStreams(commands: Record<TargetName, string>, { pairs
 }
 
 async function settled(readers: readonly StreamReader[]): Promise<void> {
-  for (let before = -1; ; ) {
+  for (let before = -1; ;) {
     await new Promise((done) => setTimeout(done, SETTLE_MS))
     const bytes = readers.reduce((sum, reader) => sum + reader.bytes, 0)
     if (bytes === before) return

@@ -73,7 +73,7 @@ async function runFile(
     if (control.verdict !== 'passed') return control
     // A mutant that many files have reached and passed is an unlikely culprit, so it comes last.
     const suspects = control.reached.toSorted((a, b) => resultOf(a).passed.size - resultOf(b).passed.size)
-    for (let size = 1; suspects.length > 0; ) {
+    for (let size = 1; suspects.length > 0;) {
       const group = suspects.slice(0, size)
       const { verdict, reached } = await sandbox.run(target, group, 'after', timeoutMs(control.elapsedMs))
       const isGuilty = verdict !== 'passed' && reached.length > 0

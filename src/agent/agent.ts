@@ -348,7 +348,7 @@ async function whenReady(
   until: Instant,
   host: Host,
 ): Promise<void> {
-  for (let index: Index = 0; ; ) {
+  for (let index: Index = 0; ;) {
     const leftMs = until - host.now()
     try {
       const wait = { MinQueryIndex: index, MaxQueryTime: Math.max(1, leftMs) * NANOS_PER_MS }

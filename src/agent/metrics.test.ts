@@ -81,7 +81,7 @@ suite('agent metrics', () => {
   })
 
   test("show a blocked main thread in Raft's saturation", async () => {
-    for (const end = performance.now() + 600; performance.now() < end; );
+    for (const end = performance.now() + 600; performance.now() < end;);
     await makeUntil(15_000)('a sample of a busy second', async () => {
       const scrape = await (await fetch(`${agent.http}/v1/agent/metrics?format=prometheus`)).text()
       const [, highest] = /^consul_raft_thread_main_saturation\{quantile="0.99"\} (\S+)/m.exec(scrape)!

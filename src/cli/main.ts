@@ -226,7 +226,7 @@ function readAll(): Uint8Array {
 /** @returns false if the output was discarded, because the pipe or descriptor is closed, or the terminal has hung up */
 function writeAll(fd: 1 | 2, bytes: Uint8Array): boolean {
   if (writeToWindowsConsole(fd, bytes)) return true
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     try {
       at += writeSync(fd, bytes, at)
     } catch (error) {

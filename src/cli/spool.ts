@@ -29,7 +29,7 @@ export function openSpool(folder = tmpdir()): Spool {
     replay(out) {
       const decipher = createDecipheriv(CIPHER, key, iv)
       const buffer = Buffer.allocUnsafe(READ_BYTES)
-      for (let position = 0; ; ) {
+      for (let position = 0; ;) {
         const length = readSync(fd, buffer, 0, READ_BYTES, position)
         if (length === 0) return
         out(decipher.update(buffer.subarray(0, length)))

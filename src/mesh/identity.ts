@@ -93,7 +93,7 @@ export function watchWithBackoff<T>(
   onValue: (value: T) => void,
 ): void {
   void (async () => {
-    for (let failures = 0; !signal.aborted; ) {
+    for (let failures = 0; !signal.aborted;) {
       try {
         for await (const { value } of follow(read, { signal })) {
           failures = 0

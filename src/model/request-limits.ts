@@ -126,7 +126,7 @@ export const LISTED_PROBLEMS_MAX = 100
 export function countValues(value: unknown, omitted?: ReadonlySet<unknown>): number {
   if (typeof value !== 'object' || value === null) return 0
   let count = 0
-  for (const pending = [value]; pending.length > 0; ) {
+  for (const pending = [value]; pending.length > 0;) {
     if (omitted?.has(pending.at(-1))) pending.pop()
     else count += countNext(pending)
   }

@@ -12,13 +12,7 @@ import type { IntentionRequest } from './mesh/intention.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from './query.ts'
 
 export type TxnKVVerb =
-  | KVOp
-  | 'get'
-  | 'get-or-empty'
-  | 'get-tree'
-  | 'check-session'
-  | 'check-index'
-  | 'check-not-exists'
+  KVOp | 'get' | 'get-or-empty' | 'get-tree' | 'check-session' | 'check-index' | 'check-not-exists'
 export type TxnCatalogVerb = 'get' | 'set' | 'cas' | 'delete' | 'delete-cas'
 
 /** For `cas`, `delete-cas` and `check-index`, `ModifyIndex` of the row is the index to compare with. */

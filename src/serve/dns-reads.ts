@@ -202,7 +202,7 @@ export class DnsReads {
     const activity = currentActivity()
     this.#waiting += 1
     try {
-      for (let rpc = first; ; ) {
+      for (let rpc = first; ;) {
         let reply: DnsReply | undefined
         let failure: unknown
         try {

@@ -20,10 +20,10 @@ export async function shrink(options: RunOptions, attemptsMax = ATTEMPTS_MAX): P
     best = outcome
     return true
   }
-  for (let parts = 2; best.faults.length > 0 && attempts < attemptsMax; ) {
+  for (let parts = 2; best.faults.length > 0 && attempts < attemptsMax;) {
     const size = Math.ceil(best.faults.length / parts)
     let fewer = false
-    for (let from = 0; from < best.faults.length && attempts < attemptsMax; ) {
+    for (let from = 0; from < best.faults.length && attempts < attemptsMax;) {
       const { faults } = best
       if (await fails([...faults.slice(0, from), ...faults.slice(from + size)])) fewer = true
       else from += size

@@ -109,7 +109,7 @@ export function* decodeEvents(bytes: Uint8Array, tag?: NameTag): Slices<StoredEv
   const wanted = Buffer.from(`#${tag ?? ''}`)
   const events: StoredEvent[] = []
   const slice = new SliceCounter()
-  for (let at = file.indexOf(wanted, file.indexOf(NEWLINE, FIRST_LINE_BYTES)); at >= 0; ) {
+  for (let at = file.indexOf(wanted, file.indexOf(NEWLINE, FIRST_LINE_BYTES)); at >= 0;) {
     const [start, end] = [file.lastIndexOf(NEWLINE, at), file.indexOf(NEWLINE, at)]
     const values: unknown[] = JSON.parse(file.toString('utf8', file.indexOf(TAB, start) + 1, end))
     values[TYPE_AT] = EVENT_TYPES[values[TYPE_AT] as number]

@@ -191,7 +191,7 @@ export class Model {
       .flatMap((state) => state.changed.filter((key) => key.startsWith(Key)).map((key) => showChange(state, key)))
     const found: string[] = []
     const Limit = 1 + random.int(5) + (expected.length >> 2)
-    for (let After = from, AfterKey = '', Checked = 0, more = true; more; ) {
+    for (let After = from, AfterKey = '', Checked = 0, more = true; more;) {
       const batch = read(txn, 'KVS.Changes', { Key, After, AfterKey, Checked, Now: false, Limit })
       if (batch.Gone !== null) return
       found.push(...(batch.Changes ?? []).map(showVersion))

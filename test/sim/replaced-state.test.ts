@@ -23,7 +23,7 @@ async function register(dc: Datacenter, at: Machine, Address: string): Promise<n
 
 /** Writes until the log ends at this index. */
 async function advanceTo(dc: Datacenter, at: Machine, index: number): Promise<void> {
-  for (let last = 0; last < index; ) {
+  for (let last = 0; last < index;) {
     await dc.send('PUT /v1/kv/filler', String(dc.world.now), { at })
     last = Number((await at.request('/v1/kv/filler')).header('x-consul-index'))
   }
@@ -53,8 +53,7 @@ async function consume(dc: Datacenter): Promise<() => Promise<Record<string, str
 
 async function assertAllHave(dc: Datacenter, read: () => Promise<Record<string, string>>, address: string) {
   const others = async () => Object.entries(await read()).filter(([, seen]) => seen !== address)
-  for (const until = dc.world.now + FOLLOW_MS; dc.world.now < until && (await others()).length > 0; )
-    await dc.sleep(500)
+  for (const until = dc.world.now + FOLLOW_MS; dc.world.now < until && (await others()).length > 0;) await dc.sleep(500)
   assert.deepEqual(await others(), [])
 }
 

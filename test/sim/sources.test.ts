@@ -39,7 +39,7 @@ function consume(t: TestContext, dc: Datacenter, Token: string) {
     for (; ; await dc.sleep(100)) seen.dns = addressIn(await dc.resolve('web.service.consul', dc.client, 2000))
   }
   async function watch(): Promise<void> {
-    for (let MinQueryIndex = 1; ; ) {
+    for (let MinQueryIndex = 1; ;) {
       const args = { ServiceName: 'web', Token, MinQueryIndex }
       const reply = await dc.client.call('Health.ServiceNodes', args)
       MinQueryIndex = reply.Index

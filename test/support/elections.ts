@@ -72,7 +72,7 @@ export function firstElections(): (server: NewServer) => Promise<void> {
   const seen = new Set<string>()
   return async (server) => {
     const status = async (name: string) => JSON.parse((await server.get(`/v1/status/${name}`)).body)
-    for (const end = Date.now() + BOOTSTRAP_MS; server.isRunning() && Date.now() < end; ) {
+    for (const end = Date.now() + BOOTSTRAP_MS; server.isRunning() && Date.now() < end;) {
       await sleep(POLL_MS, undefined, { ref: false })
       const peers: string[] | null = await status('peers').catch(() => null)
       if (!peers?.length) continue

@@ -96,7 +96,7 @@ export async function persistent(
   { provokes = {} }: LeakOptions,
 ): Promise<Finding[]> {
   let suspects = (await poll()).filter(({ kind }) => !provokes[kind])
-  for (let waitedMs = 0; suspects.length > 0 && waitedMs < GRACE_MS; ) {
+  for (let waitedMs = 0; suspects.length > 0 && waitedMs < GRACE_MS;) {
     const pauseMs = Math.min(POLL_MS + waitedMs / 4, POLL_MS_MAX)
     await sleep(pauseMs)
     waitedMs += pauseMs

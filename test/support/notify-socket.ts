@@ -22,7 +22,7 @@ export function listenForNotices(path: string): Notices {
   return {
     async next() {
       const bytes = new Uint8Array(1000)
-      for (const until = Date.now() + WAIT_MS_MAX; Date.now() < until; ) {
+      for (const until = Date.now() + WAIT_MS_MAX; Date.now() < until;) {
         const length = Number(recv(fd, bytes, BigInt(bytes.length), MSG_DONTWAIT))
         if (length > 0) return Buffer.from(bytes.subarray(0, length)).toString()
         await new Promise((done) => setTimeout(done, POLL_MS))

@@ -33,7 +33,7 @@ export class RawConnection {
    * @returns undefined if the agent has closed the connection, as a server does to move a client to another thread
    */
   async receive(): Promise<RawReply | undefined> {
-    for (let received = ''; ; ) {
+    for (let received = ''; ;) {
       const { done, value } = await this.#chunks.next().catch(() => ({ done: true, value: '' }))
       if (done) return undefined
       received += value

@@ -78,7 +78,7 @@ export async function openRaw(t: TestContext, to: NetConnectOpts) {
     send: (data: string | Uint8Array) => new Promise((done) => socket.write(data, done)),
     /** Returns what has arrived since the previous call, once it matches. */
     async receive(pattern: RegExp): Promise<string> {
-      for (let text = ''; ; ) {
+      for (let text = ''; ;) {
         const { done, value } = await chunks.next()
         assert.ok(!done, `the connection closed after: ${text}`)
         text += value

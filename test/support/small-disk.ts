@@ -61,7 +61,7 @@ export function freeze(path: string): () => Promise<void> {
 
 /** Retries, because a child process of the agent may keep files open a little longer. */
 export async function unmount(path: string): Promise<void> {
-  for (const end = Date.now() + WAIT_MS; ; ) {
+  for (const end = Date.now() + WAIT_MS; ;) {
     try {
       run('umount', path)
       return

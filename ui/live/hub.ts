@@ -157,7 +157,7 @@ export class Hub {
 
   async #receive(group: Group, body: ReadableStream<Uint8Array<ArrayBuffer>>, attempt: Attempt): Promise<void> {
     const reader = body.pipeThrough(new TextDecoderStream()).getReader()
-    for (let text = ''; ; ) {
+    for (let text = ''; ;) {
       const { value, done } = await reader.read()
       attempt.signal.throwIfAborted()
       if (done) return

@@ -116,7 +116,7 @@ async function scanAll(
   let keys: string[] = []
   let scanned = first.keys.length
   let after = first.nextAfter
-  for (let done = false; !done; ) {
+  for (let done = false; !done;) {
     const page =
       after === undefined
         ? { ...(await kv.keys('', { signal })), nextAfter: undefined }

@@ -69,7 +69,7 @@ export class View {
       if (field === EVENT.index) index = r.varint()
       else if (field === EVENT.serviceHealth) this.#readUpdate(r.message())
       else if (field === EVENT.batch) {
-        for (const batch = r.message(); !batch.done && batch.tag(); ) this.#readEvent(batch.message())
+        for (const batch = r.message(); !batch.done && batch.tag();) this.#readEvent(batch.message())
       } else {
         if (field === EVENT.endOfSnapshot) this.#hasSnapshot = true
         else if (field === EVENT.newSnapshotToFollow) this.reset()

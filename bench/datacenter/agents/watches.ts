@@ -41,7 +41,7 @@ export class Watches {
   async follow(agent: Pick<Caller, 'call'>, ServiceName: string): Promise<void> {
     this.#watches.set(ServiceName, { position: this.views.push(new View(ServiceName)) - 1 })
     const query = { Datacenter: 'dc1', Token: this.#deps.token, ServiceName, AllowStale: true }
-    for (let MinQueryIndex = 1; !this.#isStopped; ) {
+    for (let MinQueryIndex = 1; !this.#isStopped;) {
       try {
         const { Index, Nodes, streamed } = await agent.call('Health.ServiceNodes', { ...query, MinQueryIndex })
         MinQueryIndex = Index

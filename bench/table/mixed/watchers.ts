@@ -66,7 +66,7 @@ export class Watchers {
   }
 
   async #watch(service: number, first: string): Promise<void> {
-    for (let index = first; !this.#stopped; ) {
+    for (let index = first; !this.#stopped;) {
       try {
         index = await this.#read(service, index)
       } catch {

@@ -175,7 +175,7 @@ function jobRunner({ config, host, caller, token }: RemoteExecDeps, signal: Abor
           done(true)
         }
       })
-    for (let n = 0; !ended || bytes > 0; ) {
+    for (let n = 0; !ended || bytes > 0;) {
       const name = () => `out/${(n++).toString(16).padStart(5, '0')}`
       if (bytes === 0) {
         if (!(await change(waitMs)) && !ended) await write(name(), null)

@@ -200,13 +200,7 @@ interface OwnNodeOptions extends RequestOptions {
  * `agent_recovery`.
  */
 export type AgentTokenKind =
-  | 'default'
-  | 'agent'
-  | 'agent_recovery'
-  | 'agent_master'
-  | 'replication'
-  | 'config_file_service_registration'
-  | 'dns'
+  'default' | 'agent' | 'agent_recovery' | 'agent_master' | 'replication' | 'config_file_service_registration' | 'dns'
 
 export interface Agent {
   /** The agent's configuration, statistics and member information, by section. */

@@ -191,7 +191,7 @@ export async function runWatch(caller: Caller, plan: WatchPlan, run: WatchRun): 
   const { signal } = run
   let waitIndex = run.after?.index ?? ''
   let last = run.after?.encoded
-  for (let failures = 0; !signal.aborted; ) {
+  for (let failures = 0; !signal.aborted;) {
     try {
       const found = await fetchView(caller, plan, waitIndex, signal)
       if (signal.aborted) return

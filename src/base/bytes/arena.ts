@@ -28,7 +28,7 @@ const EXACT_UNITS_MAX = 32
 const CLASS_GROWTH = 1.25
 
 const CLASS_UNITS: number[] = []
-for (let units = 1; units * UNIT_BYTES <= SHARED_BYTES_MAX; ) {
+for (let units = 1; units * UNIT_BYTES <= SHARED_BYTES_MAX;) {
   CLASS_UNITS.push(units)
   units = units < EXACT_UNITS_MAX ? units + 1 : Math.ceil(units * CLASS_GROWTH)
 }

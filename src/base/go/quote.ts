@@ -61,7 +61,7 @@ export function unquoteGo(literal: string): string | undefined {
   const add = (text: string) => {
     for (const byte of bytesFromText(text)) bytes.push(byte)
   }
-  for (let at = 0; at < inner.length; ) {
+  for (let at = 0; at < inner.length;) {
     if (inner[at] !== '\\') {
       const next = inner.indexOf('\\', at)
       const end = next < 0 ? inner.length : next

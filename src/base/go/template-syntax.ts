@@ -31,9 +31,7 @@ interface Block extends Pipeline {
 }
 
 export type TemplateNode =
-  | { kind: 'text'; line: number; text: string }
-  | ({ kind: 'action'; line: number } & Pipeline)
-  | Block
+  { kind: 'text'; line: number; text: string } | ({ kind: 'action'; line: number } & Pipeline) | Block
 
 type Piece = { line: number } & ({ text: string } | { tokens: string[] })
 
@@ -53,7 +51,7 @@ function* scan(template: string): Generator<Piece> {
     if (found !== null) advance(pattern.lastIndex)
     return found
   }
-  for (let close: string | undefined = ''; ; ) {
+  for (let close: string | undefined = ''; ;) {
     const open = template.indexOf('{{', at)
     const trims = open >= 0 && /^-\s/.test(template.slice(open + 2, open + 4))
     let text = template.slice(at, open < 0 ? undefined : open)

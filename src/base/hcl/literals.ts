@@ -71,7 +71,7 @@ function unquote(literal: Literal): string {
   const fail = () => new HclError(literal, `string ${literal.text} cannot be unquoted: invalid syntax`)
   let out = ''
   let bytes = false
-  for (let at = 0; at < inner.length; ) {
+  for (let at = 0; at < inner.length;) {
     PART.lastIndex = at
     const part = PART.exec(inner)
     if (part === null) throw fail()

@@ -20,9 +20,7 @@ export interface Item {
 }
 
 export type Node =
-  | Literal
-  | ({ kind: 'object'; items: Item[] } & Position)
-  | ({ kind: 'list'; items: Node[] } & Position)
+  Literal | ({ kind: 'object'; items: Item[] } & Position) | ({ kind: 'list'; items: Node[] } & Position)
 
 /** Maximum nesting depth of objects and lists: far above any real configuration, far below the stack limit. */
 export const HCL_DEPTH_MAX = 200
@@ -177,7 +175,7 @@ class Parser {
     const { line, column } = this.#token
     this.#checkDepth(depth)
     const items: Node[] = []
-    for (let needComma = false; ; ) {
+    for (let needComma = false; ;) {
       if (this.#slice.full()) yield
       const token = this.#scan()
       if (needComma && token.type !== 'COMMA' && token.type !== 'RBRACK') {

@@ -204,7 +204,7 @@ export class Tokens {
     if (this.#at >= text.length) return fail('heredoc not terminated')
     if (text[this.#at] !== '\n') return fail('invalid characters in heredoc anchor')
     if (name === '') return fail('zero-length heredoc anchor')
-    for (let lineStart = this.#at + 1; ; ) {
+    for (let lineStart = this.#at + 1; ;) {
       const end = text.indexOf('\n', lineStart)
       if (end === -1) {
         this.#at = text.length

@@ -40,7 +40,7 @@ export function findGroups(program: Program, text: string, meter: MatchMeter): n
   const visitedAt = new Int32Array(ops.length).fill(-1)
   let threads: Thread[] = []
   let best: Capture | undefined
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const rune = runeAt(text, at)
     const assertions = assertionsAt(text, at, rune)
     if (best === undefined) threads.push({ pc: program.start, captures: { slot: 0, at, earlier: undefined } })

@@ -14,7 +14,7 @@ const BEGIN = `${FENCE}BEGIN `
 
 export function pemBlocks(text: string): PemBlock[] {
   const blocks: PemBlock[] = []
-  for (let start = text.indexOf(BEGIN); start >= 0; ) {
+  for (let start = text.indexOf(BEGIN); start >= 0;) {
     const typeEnd = text.indexOf(FENCE, start + BEGIN.length)
     const bodyEnd = typeEnd < 0 ? -1 : text.indexOf(FENCE, typeEnd + FENCE.length)
     if (bodyEnd < 0) break

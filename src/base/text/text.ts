@@ -102,7 +102,7 @@ function sequenceLength(bytes: Uint8Array, at: number): number {
 function escapeInvalid(bytes: Uint8Array): string {
   const units = new Uint16Array(bytes.length)
   let count = 0
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = sequenceLength(bytes, at)
     const lead = bytes[at++]!
     let code = length === 0 ? ESCAPE_BASE + lead : length === 1 ? lead : lead & (0x7f >> length)

@@ -97,7 +97,7 @@ export async function openLogFile(options: LogFileOptions): Promise<LogFile> {
   /** If the directory is missing or not writable, the open file stays in use. */
   async function write(lines: Uint8Array[]): Promise<void> {
     if (mustReopen) await reopen().catch(warn('failed to reopen the log file'))
-    for (let from = 0; from < lines.length; ) {
+    for (let from = 0; from < lines.length;) {
       const isFull = rotateBytes > 0 && file.bytes >= rotateBytes
       const isDue = isFull || clock() - file.since >= rotateMs
       if (isDue && file.target !== undefined)

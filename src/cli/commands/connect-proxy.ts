@@ -124,7 +124,7 @@ function registeredSource(consul: Consul, id: string, about: string[]): ConfigSo
   return {
     lines: ['Configuration mode: Agent API', ...about, `          Proxy ID: ${id}`],
     async watch(set, log, signal) {
-      for (let hash: string | undefined; !signal.aborted; ) {
+      for (let hash: string | undefined; !signal.aborted;) {
         try {
           const found = await consul.agent.service(id, { hash, signal })
           if (found === null) throw new Error(`unknown service ID "${id}"`)

@@ -73,7 +73,7 @@ const NO_HISTORY = 'This agent has no history: it runs Consul or an earlier rele
 
 /** @returns the position at which new events start */
 async function printAll({ history }: Consul, query: Query, printer: Printer): Promise<string> {
-  for (let after = '0'; ; ) {
+  for (let after = '0'; ;) {
     const { value: page } = await history.list({ ...query, after, limit: PAGE_EVENTS_MAX })
     printer.print(page.Events, page.Complete)
     after = page.After

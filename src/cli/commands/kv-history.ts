@@ -147,7 +147,7 @@ Control characters are printed as escapes, and binary values as their size and c
 
 /** Merges two lists that are sorted by key. */
 function* paired(before: readonly KVPair[], after: readonly KVPair[]): Generator<[KVPair?, KVPair?]> {
-  for (let [b, a] = [0, 0]; b < before.length || a < after.length; ) {
+  for (let [b, a] = [0, 0]; b < before.length || a < after.length;) {
     const [from, to] = [before[b], after[a]]
     if (from?.Key === to?.Key) yield [before[b++], after[a++]]
     else if (to === undefined || (from !== undefined && byteKey(from.Key) < byteKey(to.Key)))

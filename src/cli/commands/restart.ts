@@ -60,7 +60,7 @@ async function requestRestart(io: Io, consul: Consul, force: boolean, waitMs: Mi
 }
 
 async function showProgress(io: Io, consul: Consul, signal: AbortSignal): Promise<void> {
-  for (let shown = ''; !signal.aborted; ) {
+  for (let shown = ''; !signal.aborted;) {
     const status = await pause(PROGRESS_MS, signal)
       .then(() => consul.agent.restartStatus({ signal }))
       .catch(() => undefined)
@@ -76,7 +76,7 @@ async function awaitRecovery(consul: Consul, before: RestartStatus, timeoutMs: M
   const { signal } = deadline
   setTimeout(() => deadline.abort(), timeoutMs).unref()
   let restarted: RestartStatus | undefined
-  for (let failures = 0; !signal.aborted && restarted?.Problem !== ''; ) {
+  for (let failures = 0; !signal.aborted && restarted?.Problem !== '';) {
     await pause(POLL_MS)
     const status = await consul.agent.restartStatus({ signal }).catch((error: unknown) => {
       if (++failures < FAILURES_MAX) return undefined

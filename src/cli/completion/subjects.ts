@@ -6,19 +6,10 @@ import { POLICY_TEMPLATES } from '../../model/acl/templates.ts'
 
 /** Kinds of names that are fetched from the agent. */
 export type AgentNameKind =
-  | 'keys'
-  | 'nodes'
-  | 'services'
-  | 'datacenters'
-  | 'policies'
-  | 'roles'
-  | 'auth-methods'
-  | 'sessions'
+  'keys' | 'nodes' | 'services' | 'datacenters' | 'policies' | 'roles' | 'auth-methods' | 'sessions'
 
 export type Subject =
-  | { from: 'words'; words: readonly string[] }
-  | { from: 'files' }
-  | { from: 'agent'; what: AgentNameKind }
+  { from: 'words'; words: readonly string[] } | { from: 'files' } | { from: 'agent'; what: AgentNameKind }
 
 const words = (...list: string[]): Subject => ({ from: 'words', words: list })
 const files: Subject = { from: 'files' }

@@ -110,7 +110,7 @@ function unnamedFile(content: string): number {
       unlinkSync(path)
       // Explicit positions leave the offset at 0, which matters where /dev/fd duplicates the descriptor.
       const bytes = Buffer.from(content)
-      for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at, bytes.length - at, at)
+      for (let at = 0; at < bytes.length;) at += writeSync(fd, bytes, at, bytes.length - at, at)
       return fd
     } catch (error) {
       if (fd !== undefined) closeSync(fd)

@@ -28,7 +28,7 @@ export async function awaitTurn(session: Session, servers: Servers, addresses: r
   if (force) return resign(session, servers)
   const deadline = Date.now() + timeoutMs
   const place = [...addresses].sort().indexOf(servers.self)
-  for (let shown = ''; ; ) {
+  for (let shown = ''; ;) {
     await pause(untilSlot(Date.now(), place, addresses.length), signal)
     signal.throwIfAborted()
     const slotStart = Date.now()

@@ -28,7 +28,7 @@ function boundariesOf(permissions: Permissions): readonly string[] {
 /** Index of the first boundary above the position. */
 function firstAbove(boundaries: readonly string[], position: string): number {
   let low = 0
-  for (let high = boundaries.length; low < high; ) {
+  for (let high = boundaries.length; low < high;) {
     const middle = (low + high) >>> 1
     if (boundaries[middle]! <= position) low = middle + 1
     else high = middle

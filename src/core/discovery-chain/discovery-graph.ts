@@ -46,7 +46,7 @@ const SPLITS_MAX = 10_000
 
 /** @throws ConsulError refused */
 export function flattenSplitters(graph: Graph, budget?: ChainBudget): void {
-  for (let changed = true; changed; ) {
+  for (let changed = true; changed;) {
     changed = false
     for (const node of graph.values()) {
       if (node.Splits === null) continue

@@ -102,7 +102,7 @@ export function labelsOf(name: string): string[] {
  * @param domainAt offset of the domain, which is returned if there is no such label
  */
 export function branchAt(name: string, domainAt: number): number {
-  for (let end = domainAt - 1; end > 0; ) {
+  for (let end = domainAt - 1; end > 0;) {
     const dot = name.lastIndexOf('.', end - 1)
     // Stop at an escaped dot, which does not separate labels.
     if (name.charCodeAt(dot - 1) === 0x5c) break

@@ -62,7 +62,7 @@ function lookUp(cluster: TestCluster, zone: Zone, name = 'web.service', type: nu
   const question = { name: `${name}.consul.`, type, class: 1 }
   const query = { question, network: udp ? 'udp' : 'tcp', udpSize: 512, ednsBytes: 0 } as const
   const resolution = resolve(query, zone, { random, measure: () => 100, unixTime: 0 })
-  for (let step = resolution.next(); ; ) {
+  for (let step = resolution.next(); ;) {
     if (step.done === true) return step.value
     assert.ok(step.value && step.value.method !== 'Recurse')
     step = resolution.next(cluster.call(step.value.method, step.value.args) as DnsReply)

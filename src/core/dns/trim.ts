@@ -179,7 +179,7 @@ function shrink(
 ): boolean {
   if (message.answers.length <= 1 || fits(message, allowed)) return false
   let shrunk = false
-  for (let size = measure(message, compress); message.answers.length > 1 && size > allowed; ) {
+  for (let size = measure(message, compress); message.answers.length > 1 && size > allowed;) {
     shrunk = true
     if (size - limit > FAR_BYTES) size = keepMost(message, limit, compress, index, measure)
     else {

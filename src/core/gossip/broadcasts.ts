@@ -67,7 +67,7 @@ export class Broadcasts {
     const limit = this.#limit()
     for (const tier of this.#tiers) {
       if (tier === undefined) continue
-      for (let i = tier.length - 1; i >= 0 && budget > overhead; ) {
+      for (let i = tier.length - 1; i >= 0 && budget > overhead;) {
         const item = tier[i]!
         const cost = item.bytes.length + overhead
         if (cost > budget) {

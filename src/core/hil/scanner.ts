@@ -90,7 +90,7 @@ export class Scanner {
   /** A star belongs to a name only as a whole part between dots, as in `a.*.b`. */
   #name(): string {
     const text = this.#text
-    for (let end = this.#offset; ; ) {
+    for (let end = this.#offset; ;) {
       const next = text[end] === '*' && text[end - 1] === '.' ? end + 1 : this.#endOf(NAME_PART, end)
       if (next === end) return this.#take(end)
       if (end > this.#offset && text[end - 1] === '*' && text[end] !== '.') {

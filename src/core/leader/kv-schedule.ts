@@ -121,7 +121,7 @@ export class KeySchedule {
     const view = this.deadlines.snapshot()
     const slice = new SliceCounter()
     try {
-      for (const cursor = view.cursor(); cursor.next(); ) {
+      for (const cursor = view.cursor(); cursor.next();) {
         const position = cursor.key
         const isAffected = prefixes.some((prefix) => position.startsWith(prefix, DEADLINE_BYTES))
         const entry = isAffected ? this.entryAt(position) : undefined

@@ -226,11 +226,7 @@ export type LocalInput =
   | { kind: 'alias-failed'; request: number; message: string }
 
 export type SyncMethod =
-  | 'Catalog.NodeServiceList'
-  | 'Health.NodeChecks'
-  | 'Catalog.Register'
-  | 'Catalog.Deregister'
-  | 'Catalog.UpdateCheck'
+  'Catalog.NodeServiceList' | 'Health.NodeChecks' | 'Catalog.Register' | 'Catalog.Deregister' | 'Catalog.UpdateCheck'
 
 /** An RPC to perform. Report `reply` or `failed` with the same ID. Calls may overlap. */
 export interface LocalCall<M extends SyncMethod = SyncMethod> {

@@ -38,7 +38,7 @@ function transcript(behavior: Behavior, isWatched: boolean, script: [number, Hea
     new ServerHealth(0, { ...topology, isWatched: watched }, { pollMs: 4_500, quorumLossMs: 13_000, holdMs: 7_000 }),
   )
   const lines: string[] = []
-  for (const inputs = [...script]; ; ) {
+  for (const inputs = [...script]; ;) {
     const isScripted = inputs.length > 0 && inputs[0]![0] <= core.wakeAt()
     const [now, input] = isScripted ? inputs.shift()! : [core.wakeAt(), { kind: 'tick' } as const]
     if (now > until) return lines

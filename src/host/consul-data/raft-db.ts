@@ -78,7 +78,7 @@ function numberOf(bytes: Buffer): number {
 
 function* readEntries(file: BoltFile, first: Index, last: Index, path: string): Generator<Entry> {
   const records = file.records('logs')
-  for (let next = first; next <= last; ) {
+  for (let next = first; next <= last;) {
     const found = withDiskErrors(path, () => records.next())
     if (found.done) throw corrupt(path, `entry ${next} is missing`)
     const { key, value } = found.value

@@ -102,7 +102,7 @@ function framesOf(folder: string, segment: Segment, isTail: boolean): Buffer[] {
   let committed = 0
   let batchAt = 0
   let torn: number | undefined
-  for (let at = HEADER_BYTES; at + FRAME_BYTES <= bytes.length; ) {
+  for (let at = HEADER_BYTES; at + FRAME_BYTES <= bytes.length;) {
     const kind = bytes[at]
     const number = bytes.readUInt32LE(at + 4)
     if (kind === KIND.commit) {

@@ -194,7 +194,7 @@ class RotatingFile implements EventFile {
   async #append(lines: string[]): Promise<void> {
     const at = await this.#currentFile()
     const bytes = Buffer.from(`${at.isTorn ? '\n' : ''}${lines.join('\n')}\n`)
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       const { bytesWritten } = await at.file.write(bytes, done)
       done += bytesWritten
       at.bytes += bytesWritten

@@ -92,7 +92,7 @@ export function pinPath(path: string): PinnedPath {
     current = next
   }
   try {
-    for (let links = 0; names[0] !== undefined; ) {
+    for (let links = 0; names[0] !== undefined;) {
       searched.push(current.stats)
       const entry = openEntry(current, names[0])
       if (entry === undefined) break

@@ -607,7 +607,7 @@ suite('misbehaving clients', () => {
     first.socket.write(get('/bye', 'Connection: close\r\n'))
     await first.closed
     // The server may notice the close slightly later than the client.
-    for (let allowed = false; !allowed; ) {
+    for (let allowed = false; !allowed;) {
       const third = await client(listener)
       third.socket.write(get('/', 'Connection: close\r\n'))
       await third.closed

@@ -51,7 +51,7 @@ function flushDue(listener: ListenerState): void {
   const due = unflushed.get(listener)!
   let done = 0
   // Those that flushing schedules again wait for the next task.
-  for (const count = due.length; done === 0 || (done < count && listener.scheduler.hasTime()); ) {
+  for (const count = due.length; done === 0 || (done < count && listener.scheduler.hasTime());) {
     const connection = due[done++]!
     try {
       connection.flush()

@@ -153,7 +153,7 @@ export function readRecord(file: Buffer, at: number, segment: Segment): FoundRec
 /** Whether [from, to) was only partly written: its overlap with some sector still holds the fill pattern. */
 export function hasGap(file: Buffer, from: number, to: number, { pattern }: Segment): boolean {
   const unwritten = Buffer.alloc(SECTOR_BYTES, pattern)
-  for (let at = from; at < to; ) {
+  for (let at = from; at < to;) {
     const next = Math.min(to, (Math.floor(at / SECTOR_BYTES) + 1) * SECTOR_BYTES)
     if (file.subarray(at, next).equals(unwritten.subarray(0, next - at))) return true
     at = next

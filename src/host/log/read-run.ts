@@ -24,7 +24,7 @@ export async function readRun(files: LogFiles, run: Run, seal: RecordCipher | un
   if (segment?.number !== run.segment) throw new Error(`${name}: invalid segment header`)
   const entries: Entry[] = []
   let work = 0
-  for (let at = SEGMENT_HEADER_BYTES; ; ) {
+  for (let at = SEGMENT_HEADER_BYTES; ;) {
     const record = readRecord(file, at, segment)
     if (record?.body === undefined) throw new Error(`${name}, at byte ${at}: checksum mismatch`)
     for (const entry of decodeRecord(record, segment, seal).entries) {

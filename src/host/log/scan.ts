@@ -61,7 +61,7 @@ export function scanSegment(bytes: Uint8Array, segment: Segment, { until, seal }
   /** The records of the current, incomplete batch. */
   let bodies: Body[] = []
   let newest = 0
-  for (let at = scan.end; ; ) {
+  for (let at = scan.end; ;) {
     if (until !== undefined && newest >= until && bodies.length === 0) break
     const found = readRecord(file, at, segment)
     if (found?.body === undefined || found.batch < newest) {

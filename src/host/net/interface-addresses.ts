@@ -20,7 +20,7 @@ export function allInterfaceAddresses(): InterfaceAddress[] | undefined {
   const list = new BigUint64Array(1)
   if (libc === undefined || libc.getifaddrs(list) !== 0) return undefined
   const found: InterfaceAddress[] = []
-  for (let at = list[0]!; at !== 0n; ) {
+  for (let at = list[0]!; at !== 0n;) {
     const entry = libc.read(at, IFADDRS.bytes)
     const pointer = (offset: number) => entry.readBigUInt64LE(offset)
     at = pointer(IFADDRS.next)

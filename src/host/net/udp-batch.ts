@@ -182,7 +182,7 @@ export class UdpBatch {
     const count = this.#replyCount
     this.#replyCount = 0
     this.#from = undefined
-    for (let done = 0; done < count; ) {
+    for (let done = 0; done < count;) {
       const headers = this.#base + BigInt(HEADERS_BYTES + done * HEADER_BYTES)
       const sent = this.#libc.sendmmsg(this.#socket.fd, headers, count - done, 0)
       if (sent > 0) done += sent

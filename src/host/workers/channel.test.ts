@@ -23,7 +23,7 @@ function pair(t: TestContext, run: Handlers<Api>['run'] = () => {}) {
 test('calls and notifications are handled in order, also across batches and time slices', async (t) => {
   const seen: number[] = []
   const { client } = pair(t, (input) => {
-    for (const end = performance.now() + 0.02; performance.now() < end; );
+    for (const end = performance.now() + 0.02; performance.now() < end;);
     return seen.push(input)
   })
   for (let i = 0; i < 1000; i++) client.notify('run', i)

@@ -32,7 +32,7 @@ export function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
  */
 export function valuesOf(bytes: Buffer): Value[] | undefined {
   const found: Value[] = []
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const tag = bytes[at]!
     let from = at + 2
     let length = bytes[at + 1]

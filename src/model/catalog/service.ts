@@ -25,12 +25,7 @@ import { apiProxyConfig, connectProxyConfig } from '../mesh/proxy.ts'
 import { apiLocality, locality, node, RAFT_INDEX_FIELDS, raftIndex, TENANCY_FIELDS } from './node.ts'
 
 export type ServiceKind =
-  | ''
-  | 'connect-proxy'
-  | 'mesh-gateway'
-  | 'terminating-gateway'
-  | 'ingress-gateway'
-  | 'api-gateway'
+  '' | 'connect-proxy' | 'mesh-gateway' | 'terminating-gateway' | 'ingress-gateway' | 'api-gateway'
 
 export const serviceAddress = plainStruct('ServiceAddress', { Address: always(string), Port: always(integer) })
 export interface ServiceAddress extends Infer<typeof serviceAddress> {}

@@ -382,7 +382,7 @@ test('property: messages survive any chunking', () => {
     const bytes = Buffer.concat(sent.map(msg))
     const reader = new MessageReader(300)
     const found: string[] = []
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const chunk = bytes.subarray(at, at + 1 + below(40))
       found.push(...reader.read(chunk).map(String))
       at += chunk.length

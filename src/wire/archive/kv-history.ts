@@ -63,7 +63,7 @@ export function* historyBlocks({ retention, versions }: HistoryView, savedAt: nu
   for (const { list, records } of retention.rules) {
     let skipped = 0
     const cursor = versions.fromFirst(list)
-    for (let left = records; left > 0 && cursor.at !== NONE; ) {
+    for (let left = records; left > 0 && cursor.at !== NONE;) {
       if (w.at === 0) w.int(RECORDS)
       const at = cursor.take()
       if (at !== NONE) {

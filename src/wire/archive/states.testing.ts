@@ -121,7 +121,7 @@ export function boundaries(state: Uint8Array): number[] {
 
 export function untar(tar: Uint8Array): Record<string, Uint8Array> {
   const out: Record<string, Uint8Array> = {}
-  for (let at = 0; tar[at] !== 0; ) {
+  for (let at = 0; tar[at] !== 0;) {
     const field = (from: number, to: number) =>
       Buffer.from(tar.subarray(at + from, at + to))
         .toString()

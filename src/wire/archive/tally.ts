@@ -89,7 +89,7 @@ export class StateCounter {
 
   /** @throws SnapshotError if the state is malformed */
   push(chunk: Uint8Array): void {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       if (this.#type === undefined) {
         this.#type = chunk[at++]!
         this.#size += 1

@@ -93,9 +93,7 @@ export function tarPadding(size: number): Uint8Array {
 }
 
 export type TarPart =
-  | { kind: 'file'; name: string; size: number }
-  | { kind: 'data'; bytes: Uint8Array }
-  | { kind: 'end' }
+  { kind: 'file'; name: string; size: number } | { kind: 'data'; bytes: Uint8Array } | { kind: 'end' }
 
 export class TarReader {
   #header = Buffer.alloc(BLOCK)
@@ -207,7 +205,7 @@ interface Overrides {
 function paxOverrides(content: Buffer): Overrides {
   const text = content.toString('latin1')
   const overrides: Overrides = {}
-  for (let at = 0; at < text.length; ) {
+  for (let at = 0; at < text.length;) {
     const space = text.indexOf(' ', at)
     const end = at + decimal(text.slice(at, space))
     const equals = text.indexOf('=', space)

@@ -204,7 +204,7 @@ function findOrAdd(writer: Writer, table: CompressionTable, hash: number, at: nu
 /** Whether the name at `offset`, following pointers, equals the suffix of `wireName` from `at`. */
 function matchesAt(bytes: Uint8Array, offset: number, at: number): boolean {
   let from = offset
-  for (let i = at; i < wireLength; ) {
+  for (let i = at; i < wireLength;) {
     let head = bytes[from]!
     while (head >= 0xc0) {
       from = ((head & 0x3f) << 8) | bytes[from + 1]!

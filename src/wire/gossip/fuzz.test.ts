@@ -143,7 +143,7 @@ suite('untrusted input', () => {
       const stream = random.int(8) === 0 ? randomBytes(random.int(300)) : mutate(good)
       const reader = new StreamReader(options)
       try {
-        for (let at = 0; at < stream.length; ) {
+        for (let at = 0; at < stream.length;) {
           const end = Math.min(stream.length, at + 1 + random.int(200))
           if (reader.feed(stream.slice(at, end)) !== undefined) {
             decoded += 1

@@ -162,7 +162,7 @@ export function* decompressLzwInSlices(input: Uint8Array, bytesMax: number): Sli
   let last = -1
   let newest = END
 
-  for (let i = 0; i < input.length || bits >= width; ) {
+  for (let i = 0; i < input.length || bits >= width;) {
     while (bits < width && i < input.length) {
       bitBuffer |= input[i++]! << bits
       bits += 8

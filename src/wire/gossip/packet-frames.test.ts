@@ -16,7 +16,7 @@ test('packets survive any split into chunks', () => {
     const bytes = Buffer.concat(packets.map(framePacket))
     const reader = new PacketFrameReader()
     const read: Uint8Array[] = []
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const end = at + 1 + random.int(round + 1)
       read.push(...reader.feed(bytes.subarray(at, end)))
       at = end

@@ -24,7 +24,7 @@ export class PacketFrameReader {
    */
   feed(chunk: Uint8Array): Uint8Array[] {
     const packets: Uint8Array[] = []
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       const taken = chunk.subarray(at, at + this.#part.length - this.#filled)
       this.#part.set(taken, this.#filled)
       this.#filled += taken.length

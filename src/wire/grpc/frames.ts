@@ -108,7 +108,7 @@ export class MessageReader {
    */
   read(chunk: Uint8Array): Uint8Array[] {
     const messages: Uint8Array[] = []
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       while (this.#prefixBytes < PREFIX_BYTES && at < chunk.length) this.#readPrefix(chunk[at++]!)
       if (this.#prefixBytes < PREFIX_BYTES) break
       const piece = chunk.subarray(at, at + this.#size - this.#bodyBytes)

@@ -183,7 +183,7 @@ function* decodeNames(value: Uint8Array): Generator<number, string[]> {
 function* decodeInstances(value: Uint8Array): Generator<number, CheckServiceNode[]> {
   const instances: CheckServiceNode[] = []
   let objects = 0
-  for (const r = new Reader(value); !r.done; ) {
+  for (const r = new Reader(value); !r.done;) {
     const [tag, before] = [r.tag(), objects]
     objects += 1
     if (tag === 1 * 8 + BYTES) {

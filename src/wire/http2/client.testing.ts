@@ -72,7 +72,7 @@ export class ServerFrames {
   /** @param output complete frames */
   parse(output: Buffer): ServerFrame[] {
     const frames: ServerFrame[] = []
-    for (let at = 0; at < output.length; ) {
+    for (let at = 0; at < output.length;) {
       const end = at + FRAME_HEADER_BYTES + output.readUIntBE(at, 3)
       assert.ok(end <= output.length, 'truncated frame')
       const payload = Buffer.from(output.subarray(at + FRAME_HEADER_BYTES, end))

@@ -51,7 +51,7 @@ suite('ValueScanner', () => {
   test('finds the same boundaries as the reader', () => {
     const scanner = new ValueScanner(1000)
     const found: number[] = []
-    for (let at = 0; at < STREAM.length; ) {
+    for (let at = 0; at < STREAM.length;) {
       at = scanner.push(STREAM, at)
       found.push(at)
     }
@@ -103,7 +103,7 @@ function scan(edges: number[]): number[] {
   const found: number[] = []
   for (let i = 1; i < edges.length; i++) {
     const part = STREAM.subarray(edges[i - 1], edges[i])
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       const end = scanner.push(part, at)
       if (end < 0) break
       found.push(edges[i - 1]! + end)

@@ -115,7 +115,7 @@ suite('a client agent', { timeout: 180_000 }, () => {
     assert.equal((await send(client, 'PUT', '/v1/agent/service/register', '{"Name":"own"}')).status, 200)
     assert.match((await send(client, 'GET', '/v1/agent/services')).body, /"own"/)
     assert.equal((await send(client, 'PUT', `/v1/agent/join/${lan}`)).status, 200)
-    for (let body = ''; !body.includes(client.nodeName); ) {
+    for (let body = ''; !body.includes(client.nodeName);) {
       body = (await send(agents[0]!, 'GET', '/v1/catalog/service/own')).body
       await new Promise((done) => setTimeout(done, 20))
     }

@@ -15,7 +15,7 @@ const real = process.env.REAL_CONSUL_1_16
 const WAIT_MS = 60_000
 
 async function until<T>(read: () => Promise<T> | T, good: (value: T) => boolean): Promise<T> {
-  for (const end = Date.now() + WAIT_MS; ; ) {
+  for (const end = Date.now() + WAIT_MS; ;) {
     const value = await read()
     if (good(value)) return value
     if (Date.now() > end) throw new Error(`still ${JSON.stringify(value)}`)
@@ -111,7 +111,7 @@ for (const [what, command] of [
     test('SIGUSR1 dumps the metrics', async () => {
       const end = Date.now() + WAIT_MS
       // Metrics are available only after the first interval.
-      for (let shown = false; !shown && Date.now() < end; ) {
+      for (let shown = false; !shown && Date.now() < end;) {
         agent.child.kill('SIGUSR1')
         await new Promise((done) => setTimeout(done, 200))
         shown = /^\[\d{4}-.* UTC\]\[G\] 'consul\..*runtime\.alloc_bytes': \d+\.\d{3}$/m.test(agent.output())

@@ -28,7 +28,7 @@ before(async () => {
   consul = connect({ address: `http://127.0.0.1:${agent.ports.http}` })
   await consul.agent.registerService({ Name: 'web' })
   await consul.catalog.register({ Node: 'b', Address: '10.0.0.2', Service: { Service: 'web' } })
-  for (let reply = await consul.health.node('a'); reply.value.length === 0; )
+  for (let reply = await consul.health.node('a'); reply.value.length === 0;)
     reply = await consul.health.node('a', { index: reply.meta.index })
 })
 after(() => agent.kill())

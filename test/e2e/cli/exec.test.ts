@@ -32,7 +32,7 @@ suite('consul exec', { timeout: 180_000 }, () => {
     )
     // A job holds a session on the caller's node, so wait until that node is in the catalog.
     const isKnown = async () => (await agents[0]!.http('GET', '/v1/health/node/refuses')).body.includes('"passing"')
-    for (const end = Date.now() + WAIT_MS; !(await isKnown()); ) {
+    for (const end = Date.now() + WAIT_MS; !(await isKnown());) {
       assert.ok(Date.now() < end, 'the client is not in the catalog')
       await new Promise((done) => setTimeout(done, POLL_MS))
     }

@@ -222,7 +222,7 @@ describe('consul agent -dev', () => {
         const logged = new Set(normalised(consul).map((line) => line.trim()))
         return [...START_LOG, ...ELECTION_LOG].filter((line) => !logged.has(line) && !CHANGED_SINCE_1_8.test(line))
       }
-      for (const end = Date.now() + WAIT_MS; missing().length > 0 && Date.now() < end; ) {
+      for (const end = Date.now() + WAIT_MS; missing().length > 0 && Date.now() < end;) {
         await new Promise((done) => setTimeout(done, POLL_MS))
       }
       assert.deepEqual(missing(), [])
@@ -292,7 +292,7 @@ describe('consul agent -dev', () => {
     const before = Number((await agent.http('GET', '/v1/catalog/services')).headers['x-consul-index'])
     assert.equal(await put('/v1/agent/service/register', { Name: 'web', Port: 8080, Tags: ['v1'] }), '')
     // Anti-entropy syncs it to the catalog; wait with a blocking query, as users do.
-    for (let index = before; !('web' in (await get('/v1/catalog/services'))); ) {
+    for (let index = before; !('web' in (await get('/v1/catalog/services')));) {
       const { headers } = await agent.http('GET', `/v1/catalog/services?index=${index}&wait=10s`)
       index = Number(headers['x-consul-index'])
     }

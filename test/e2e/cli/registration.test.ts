@@ -78,7 +78,7 @@ for (const [kind, flagOf] of [
     await register(`-name=${kind} -port=1 -tag=new ${flagOf(alive)} -check-interval=1000h`)
     assert.deepEqual(await local(kind), { [`service:${kind}`]: 'passing' })
     const watching = (async () => {
-      for (let index = 0; ; ) {
+      for (let index = 0; ;) {
         const { value, meta } = await consul.health.service(kind, { index })
         if (value[0]?.Service.Port === 2) return value[0].Checks
         index = meta.index

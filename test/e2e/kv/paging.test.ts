@@ -31,7 +31,7 @@ suite('paging', { timeout: 300_000 }, () => {
     await cluster.fill(keys)
     for (const send of [server.main, server.fresh]) {
       const seen: string[] = []
-      for (let cursor: unknown = ''; cursor !== undefined; ) {
+      for (let cursor: unknown = ''; cursor !== undefined;) {
         const { body, headers } = await send('GET', `/v1/kv/odd/?keys&page-size=1&after=${cursor}`)
         seen.push(...JSON.parse(body))
         cursor = headers['x-consul-next-after']

@@ -189,7 +189,7 @@ suite('after a restore', { timeout: 240_000 }, () => {
     })
 
     test(`${role}: an event stream sends the restored value`, async () => {
-      for (let received = ''; !received.includes('data: old'); ) {
+      for (let received = ''; !received.includes('data: old');) {
         const { value } = await reader().events.read()
         assert.notEqual(value, undefined, received)
         received += value

@@ -117,7 +117,7 @@ async function fill(agent: AgentProcess): Promise<string> {
 
 /** Resolves once the service's check has this status in the catalog. */
 async function synced(agent: AgentProcess, service: string, status: string): Promise<void> {
-  for (let index = 0; ; ) {
+  for (let index = 0; ;) {
     const { body, headers } = await agent.http('GET', `/v1/health/checks/${service}?index=${index}&wait=10s`)
     if (JSON.parse(body)[0]?.Status === status) return
     index = Number(headers['x-consul-index'])
@@ -168,7 +168,7 @@ describe('a durable server', () => {
     agent = await start(dataDir)
     assert.deepEqual(Object.keys(await get(agent, '/v1/agent/services')), [])
     // If the agent was killed before it synced the catalog, it does so now.
-    for (let index = 0; (await get(agent, '/v1/catalog/service/web')).length > 0; ) {
+    for (let index = 0; (await get(agent, '/v1/catalog/service/web')).length > 0;) {
       const { headers } = await agent.http('GET', `/v1/catalog/service/web?index=${index}&wait=10s`)
       index = Number(headers['x-consul-index'])
     }

@@ -77,7 +77,7 @@ for (const kinds of [
 
     test('each token has the same permissions on each server, whichever leads', async () => {
       servers = await startServers(cluster, kinds)
-      for (const led = new Set<Kind>(); ; ) {
+      for (const led = new Set<Kind>(); ;) {
         const leader = (await peers(servers[0]!)).find(({ Leader }) => Leader)
         if (leader === undefined) continue
         const leading = servers.find(({ name }) => name === leader.Node)!

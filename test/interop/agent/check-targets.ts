@@ -285,7 +285,7 @@ export async function consulVerdicts(command: string, cases: Record<string, Case
       const response = await agent.http('PUT', '/v1/agent/check/register', body)
       assert.equal(response.status, 200, `${ID}: ${response.body}`)
     }
-    for (let index = '0'; Object.keys(verdicts).length < Object.keys(checks).length; ) {
+    for (let index = '0'; Object.keys(verdicts).length < Object.keys(checks).length;) {
       const { body, headers } = await agent.http('GET', `/v1/health/node/x?index=${index}&wait=10s`)
       index = String(headers['x-consul-index'])
       for (const { CheckID, Status, Output } of JSON.parse(body) as Record<string, string>[]) {

@@ -103,7 +103,7 @@ suite('checks, compared with Consul', { skip }, () => {
   /** Waits until the check in the catalog satisfies the predicate. */
   async function waitForCheck(agent: AgentProcess, id: string, wanted: (check: Check) => boolean): Promise<Check> {
     const end = Date.now() + WAIT_MS
-    for (let index = '0'; ; ) {
+    for (let index = '0'; ;) {
       const { body, headers } = await agent.http('GET', `/v1/health/node/x?index=${index}&wait=5s`)
       const check = (JSON.parse(body) as Check[]).find(({ CheckID }) => CheckID === id)
       if (check !== undefined && wanted(check)) return check

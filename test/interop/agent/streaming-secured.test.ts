@@ -30,7 +30,7 @@ function watch(client: SecuredAgent, secret: string): Watching {
   let last = 0
   const watching = { shown: [] as number[], violations: [] as string[] }
   const done = (async () => {
-    for (let index = 1; running; ) {
+    for (let index = 1; running;) {
       const response = await client.request('GET', `/v1/health/service/web?index=${index}&wait=1s`, undefined, secret)
       if (response.status !== 200) {
         // A request may fail during an election; only a wrong result counts.

@@ -69,7 +69,7 @@ suite('a 1.16.4 client agent with Proconsul servers', { skip, timeout: 580_000 }
   function watch(name = 'web') {
     const watching = { shown: [] as string[], failures: [] as string[], running: true, done: Promise.resolve() }
     watching.done = (async () => {
-      for (let index = 1; watching.running; ) {
+      for (let index = 1; watching.running;) {
         const response = await client.http('GET', `/v1/health/service/${name}?index=${index}&wait=2s`)
         if (response.status !== 200) {
           watching.failures.push(`${response.status} ${response.body}`)

@@ -160,7 +160,7 @@ class Pair {
 
   async until<T>(what: string, poll: () => Promise<T | undefined>): Promise<T> {
     const end = Date.now() + WAIT_MS
-    for (let lastError: unknown; ; ) {
+    for (let lastError: unknown; ;) {
       try {
         const found = await poll()
         if (found !== undefined) return found

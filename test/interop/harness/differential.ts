@@ -102,7 +102,7 @@ export class SideBySide {
     }
     /** Consul's distinct responses. */
     const seen = new Map<string, RawResponse>()
-    for (let retries = 0; ; ) {
+    for (let retries = 0; ;) {
       const found: string[] = []
       const [ours, responses] = await Promise.all([
         this.#responseOf('ours', this.#ours, request, found),

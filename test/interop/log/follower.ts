@@ -167,7 +167,7 @@ export async function snapshotOf(port: number): Promise<Uint8Array> {
 }
 
 export function memberOf(tar: Buffer, wanted: string): Buffer {
-  for (let at = 0; tar[at] !== 0; ) {
+  for (let at = 0; tar[at] !== 0;) {
     const name = tar.toString('latin1', at, at + 100).replace(/\0.*/s, '')
     const size = Number.parseInt(tar.toString('latin1', at + 124, at + 136), 8)
     if (name === wanted) return tar.subarray(at + 512, at + 512 + size)

@@ -106,7 +106,7 @@ export function importTests(exporter: PeerKind, importer: PeerKind, clients: Pee
     }
     const first = await read('0')
     const done = (async () => {
-      for (let last = first; String(last.found) !== String(ids); ) last = await read(last.index)
+      for (let last = first; String(last.found) !== String(ids);) last = await read(last.index)
     })()
     done.catch(() => {})
     return () => done

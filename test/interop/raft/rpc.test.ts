@@ -320,7 +320,7 @@ async function writeQueriesAndTransactions(agent: AgentProcess, name: string): P
   assert.equal(failed.status, 409)
   // Retry until the leader has registered this server's node in the catalog.
   let session = await send('PUT', '/v1/session/create', {})
-  for (const end = Date.now() + WAIT_MS; session.status !== 200; ) {
+  for (const end = Date.now() + WAIT_MS; session.status !== 200;) {
     assert.ok(Date.now() < end, `no session on the node of ${name}: ${session.body}`)
     await new Promise((done) => setTimeout(done, POLL_MS))
     session = await send('PUT', '/v1/session/create', {})

@@ -68,7 +68,7 @@ function decodeNested(record: unknown): unknown {
 }
 
 function memberOf(tar: Buffer, wanted: string): Buffer {
-  for (let at = 0; tar[at] !== 0; ) {
+  for (let at = 0; tar[at] !== 0;) {
     const name = tar.toString('latin1', at, at + 100).replace(/\0.*/s, '')
     const size = Number.parseInt(tar.toString('latin1', at + 124, at + 136), 8)
     if (name === wanted) return tar.subarray(at + 512, at + 512 + size)

@@ -47,7 +47,7 @@ async function startClient(t: TestContext, server: AgentProcess, hcl = ''): Prom
 
 /** The burst of `request_limits` is ten times the rate, which would cover a whole rehearsal of this small state. */
 async function useUpBurst(server: AgentProcess): Promise<void> {
-  for (let status = 200; status === 200; ) ({ status } = await server.http('GET', '/v1/catalog/nodes?stale'))
+  for (let status = 200; status === 200;) ({ status } = await server.http('GET', '/v1/catalog/nodes?stale'))
 }
 
 const run = (agent: AgentProcess, args: string[], ...rest: string[]) =>

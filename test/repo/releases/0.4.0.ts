@@ -28,7 +28,7 @@ export async function whileDrained(consul: Consul, Node: string, work: () => Pro
 }
 
 export async function* eventsOf(consul: Consul, service: string): AsyncGenerator<HistoryEvent> {
-  for (let after = '0', more = true; more; ) {
+  for (let after = '0', more = true; more;) {
     const { value: page } = await consul.history.list({ service, after, limit: 1000 })
     yield* page.Events
     after = page.After

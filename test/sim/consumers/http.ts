@@ -17,7 +17,7 @@ export const POLL_MS: Millis = 400
 export const blocking = (parameters: string) => async (consumer: Consumer) => {
   const { cluster } = consumer
   const { read, token } = consumer.spec
-  for (let index = 0; ; ) {
+  for (let index = 0; ;) {
     const response = await consumer.request(`${read.url}${parameters}&index=${index}&wait=${token.isFixed ? 600 : 15}s`)
     const view = read.viewOf(response.status, String(await bodyOf(response)))
     consumer.see(view)

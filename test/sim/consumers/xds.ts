@@ -60,7 +60,7 @@ function healthyAddresses(response: Uint8Array): string[] {
 function select(message: Uint8Array, [number, ...rest]: number[]): Uint8Array[] {
   if (number === undefined) return [message]
   const found: Uint8Array[] = []
-  for (const reader = new Reader(message); !reader.done; ) {
+  for (const reader = new Reader(message); !reader.done;) {
     const tag = reader.tag()
     const start = reader.at
     const value = (tag & 7) === BYTES ? reader.bytes() : void reader.skip(tag & 7)

@@ -44,7 +44,7 @@ export class LockClient {
     const session = this.#session
     const flags = `flags=${SEMAPHORE_FLAGS}`
     if (this.#style.isSemaphore) await this.#send('PUT', `${PATH}/${session}?${flags}&acquire=${session}`)
-    for (let waitIndex = '0'; ; ) {
+    for (let waitIndex = '0'; ;) {
       const { status, owner, index, listIndex } = await this.#read(`index=${waitIndex}&wait=15s`)
       if (owner === session) return
       waitIndex = owner === undefined ? '0' : index
@@ -61,7 +61,7 @@ export class LockClient {
 
   /** @returns why it has given up */
   async monitor(onError: () => void = () => {}): Promise<string> {
-    for (let [waitIndex, retries] = ['0', MONITOR_RETRIES]; ; ) {
+    for (let [waitIndex, retries] = ['0', MONITOR_RETRIES]; ;) {
       const { status, body, owner, index } = await this.#read(`consistent&index=${waitIndex}`)
       if (status === 200 || status === 404) {
         if (owner !== this.#session) return 'its session has ended'

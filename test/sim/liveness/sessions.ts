@@ -18,7 +18,7 @@ async function keepSession(cluster: Cluster, at: Machine, settings: object, onLo
   const { ID } = JSON.parse(created.body) as { ID: string }
   cluster.spawn(async () => {
     let waitMs = cluster.random.int(TTL_MS / 2)
-    for (let renewedAt = cluster.world.now; ; ) {
+    for (let renewedAt = cluster.world.now; ;) {
       await cluster.sleep(waitMs)
       const { status } = await cluster.call(at, `PUT /v1/session/renew/${ID}`)
       if (status === 404) return onLoss(`gone at ${cluster.time()}, last renewed at ${cluster.time(renewedAt)}`)

@@ -22,14 +22,14 @@ export const watches: Checker = async (run) => {
     const seenAt = versions.committedAt.slice()
     verdicts.push(() => run.allowance.covers(at) && judge(run, name, at, first, seenAt))
     return (text) => {
-      for (const version = versions.see(text) ?? -1; seenAt.length <= version; ) seenAt.push(cluster.world.now)
+      for (const version = versions.see(text) ?? -1; seenAt.length <= version;) seenAt.push(cluster.world.now)
     }
   }
 
   function block(name: string, at: Machine, url: string, waitMs: Millis = 300_000): void {
     const see = watcher(name, at)
     cluster.spawn(async () => {
-      for (let index = '1'; ; ) {
+      for (let index = '1'; ;) {
         const sentAt = cluster.world.now
         const reply = await cluster.call(at, `GET ${url}index=${index}&wait=${waitMs}ms`)
         if (reply.status !== 200) {

@@ -49,7 +49,7 @@ export class BlockedClient {
   async follow(): Promise<void> {
     const { definition, args, authorizer } = this.query
     try {
-      for (let minIndex = 0; !this.#reads.stopped; ) {
+      for (let minIndex = 0; !this.#reads.stopped;) {
         const blocking = { ...args, MinQueryIndex: minIndex } as Args<Method>
         const wait = minIndex === 0 ? { minIndex } : { minIndex, until: Number.MAX_SAFE_INTEGER }
         const found =

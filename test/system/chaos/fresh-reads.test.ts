@@ -82,7 +82,7 @@ suite('a read that arrives after a write was acknowledged returns it', { timeout
   async function repeat(rounds: number, scenario: () => Promise<number>): Promise<void> {
     await write(...quorum.servers)
     const shared = opened.length
-    for (let proven = 0; proven < rounds; ) {
+    for (let proven = 0; proven < rounds;) {
       if ((await scenario()) > 0) proven++
       for (const connection of opened.splice(shared)) connection.close()
     }

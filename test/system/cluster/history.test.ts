@@ -85,7 +85,7 @@ test('commands, reloads, a restore and encryption on one server', { timeout: 200
     return `${code} ${out}${err}`
   }
   async function recorded(service: string, count: number): Promise<void> {
-    for (let reply = await consul.history.list({ service }); reply.value.Events.length < count; )
+    for (let reply = await consul.history.list({ service }); reply.value.Events.length < count;)
       reply = await consul.history.list({ service, index: reply.meta.index })
   }
 

@@ -76,7 +76,7 @@ suite(`${CLIENTS} client agents and three servers`, { timeout: 300_000 }, () => 
 
   async function allSynced(what: string): Promise<void> {
     const startedAt = performance.now()
-    for (let found = 0; found < CLIENTS; ) {
+    for (let found = 0; found < CLIENTS;) {
       found = await synced().catch(() => 0)
       if (performance.now() - startedAt > SYNC_MS) throw new Error(`${what}: ${found} of ${CLIENTS} in ${SYNC_MS} ms`)
       await new Promise((done) => setTimeout(done, POLL_MS))

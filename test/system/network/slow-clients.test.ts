@@ -50,7 +50,7 @@ suite('greedy and slow clients', {
   }
 
   async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-    for (const end = Date.now() + WAIT_MS; !(await holds()); ) {
+    for (const end = Date.now() + WAIT_MS; !(await holds());) {
       if (Date.now() > end) throw new Error(`timed out waiting until ${what}`)
       await new Promise((done) => setTimeout(done, POLL_MS))
     }

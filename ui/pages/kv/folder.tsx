@@ -171,7 +171,7 @@ function useNames(datacenter: string, name: string): { live: Live<string[]>; cou
     async (signal) => {
       await new Promise((done) => setTimeout(done, Math.max(0, lastRead.current + REREAD_MS - performance.now())))
       let names: string[] = []
-      for (let after: string | undefined = ''; after !== undefined; ) {
+      for (let after: string | undefined = ''; after !== undefined;) {
         const page = await kvAgent(datacenter).kv.keysPage(name, {
           separator: '/',
           pageSize: LATER_PAGE,

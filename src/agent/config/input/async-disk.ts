@@ -51,7 +51,7 @@ export function asyncLoader(clock: Clock, dataDir: string, disk = NODE_DISK) {
   return async <T>(load: (disk: ConfigDisk) => T): Promise<T> => {
     const results = new Map<string, () => unknown>()
     // If this load fails, the next may no longer need the path that hangs.
-    for (let missing = expected.splice(0); ; ) {
+    for (let missing = expected.splice(0); ;) {
       for (const call of missing) results.set(call.join(' '), await perform(call))
       const calls: Call[] = []
       const answer = <O extends Operation>(operation: O, path: string, guess: ReturnType<ConfigDisk[O]>) => {

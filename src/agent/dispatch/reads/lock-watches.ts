@@ -138,7 +138,7 @@ export class LockWatches {
     args: Args<M>,
     context: CallContext & { age: WatchAge },
   ): Promise<Reply<M>> {
-    for (let request = args; ; ) {
+    for (let request = args; ;) {
       try {
         const sentAt = this.#host.now()
         const reply = await this.#caller.call(method, request, context)

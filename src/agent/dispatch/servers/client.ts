@@ -230,7 +230,7 @@ async function readHealth<M extends Method>(
 ): Promise<Reply<M>> {
   const startedAt = host.now()
   const waitLeftMs = () => startedAt + catalogWaitMs(args as QueryOptions, age, config) - host.now()
-  for (let request = args; ; ) {
+  for (let request = args; ;) {
     if (contact.actionFor('health-read') === 'await-healing' && waitLeftMs() > 0) {
       await contact.healed(waitLeftMs(), signal)
       request = withRemainingWait(args, host.now() - startedAt, config)

@@ -116,7 +116,7 @@ export function startCertificateRenewal(deps: RenewalDeps): { stop(): void } {
 
   async function renewLoop(): Promise<void> {
     await waitForServers()
-    for (let failures = 0; !stopped.signal.aborted; ) {
+    for (let failures = 0; !stopped.signal.aborted;) {
       try {
         if (token !== tokens.forAgent()) {
           token = tokens.forAgent()

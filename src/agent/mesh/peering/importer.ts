@@ -77,7 +77,7 @@ export function openImporter(deps: ImporterDeps, events: ImporterEvents): Import
   }
 
   function run(): void {
-    for (let hasWork = true; hasWork && state === 'running'; ) {
+    for (let hasWork = true; hasWork && state === 'running';) {
       if (!scheduler.hasTime()) {
         schedule()
         break

@@ -110,7 +110,7 @@ export async function allPages(
   page: (cursor: string) => Promise<{ found: string[]; next: string }>,
 ): Promise<string[]> {
   const pages: string[][] = []
-  for (let cursor = ''; pages.length < PAGES_MAX; ) {
+  for (let cursor = ''; pages.length < PAGES_MAX;) {
     const { found, next } = await page(cursor)
     pages.push(found)
     if (next === '') return pages.flat()

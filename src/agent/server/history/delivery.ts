@@ -117,8 +117,7 @@ export class Delivery {
   async #step(signal: AbortSignal): Promise<void> {
     const { host } = this.#deps
     const { outbox } = this.#reporter
-    for (let hasMore = true; hasMore && outbox.length < OUTBOX_MAX && !signal.aborted; )
-      hasMore = await this.#readPage()
+    for (let hasMore = true; hasMore && outbox.length < OUTBOX_MAX && !signal.aborted;) hasMore = await this.#readPage()
     const sends = outbox.length > 0 && host.now() >= this.#sendAt
     if (sends) this.#sender.prepare()
     // Before the message, so that the next leader knows of each failure that the receiver may have heard of.

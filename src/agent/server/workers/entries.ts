@@ -38,7 +38,7 @@ export function packEntries(entries: readonly Entry[]): Uint8Array {
 /** An entry that is not a command comes back as a no-op, since it only advances the applied index. */
 export function* unpackEntries(bytes: Uint8Array): Generator<Entry> {
   const packed = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  for (let at = 0; at < packed.length; ) {
+  for (let at = 0; at < packed.length;) {
     const index = packed.readDoubleLE(at)
     const term = packed.readDoubleLE(at + 8)
     const dataBytes = packed.readInt32LE(at + 16)

@@ -123,7 +123,7 @@ class Search {
       this.#checks += guard.cost ?? 1
       return guard.isBreached(isDone)
     }
-    for (let backtracks = 0; backtracks < BACKTRACKS_MAX && this.#checks <= CHECKS_MAX; ) {
+    for (let backtracks = 0; backtracks < BACKTRACKS_MAX && this.#checks <= CHECKS_MAX;) {
       if (order.length === preferred.length) return order
       if (choices.length === order.length) {
         let first = choices.at(-1)?.first ?? 0

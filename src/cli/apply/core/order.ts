@@ -170,7 +170,7 @@ function attempt(changes: readonly Change[], stored: readonly Item[], guards: re
     else if (refused.delete(change)) order.push(change)
     return result.kind !== 'failed'
   }
-  for (let done = -1; done < order.length; ) {
+  for (let done = -1; done < order.length;) {
     done = order.length
     for (const change of refused.keys()) write(change, ['exposure', 'outage'])
     if (done < order.length) continue

@@ -116,7 +116,7 @@ export class DemoCluster {
 
   /** Repeats a step until it succeeds. It fails early if an agent has exited. */
   async #retry<T>(awaited: string, step: () => Promise<T>): Promise<T> {
-    for (const deadline = performance.now() + STEP_MS_MAX; ; ) {
+    for (const deadline = performance.now() + STEP_MS_MAX; ;) {
       try {
         return await step()
       } catch (error) {

@@ -40,8 +40,7 @@ type ExplainMethod =
 
 /** `Resolve` wants the `Answer` that the agent's DNS server gives, with `keepsSource`. The others are RPCs. */
 export type ExplainRequest =
-  | { method: 'Resolve'; query: Query }
-  | { [M in ExplainMethod]: { method: M; args: Args<M> } }[ExplainMethod]
+  { method: 'Resolve'; query: Query } | { [M in ExplainMethod]: { method: M; args: Args<M> } }[ExplainMethod]
 
 /** It yields nothing at the end of a time slice. A failed RPC is thrown into it as a `ConsulError`. */
 export type Explaining<T> = Generator<ExplainRequest | undefined, T, unknown>

@@ -194,9 +194,7 @@ function idError(id: string): string | undefined {
  * changes.
  */
 type Change =
-  | { op: 'create' | 'update' | 'delete'; row: Intention }
-  | { entry: ServiceIntentions; id: string }
-  | undefined
+  { op: 'create' | 'update' | 'delete'; row: Intention } | { entry: ServiceIntentions; id: string } | undefined
 
 function changeOf(txn: ReadTxn, args: IntentionRequest, authorizer: Authorizer, env: Env): Change {
   const requested = args.Intention ?? NO_INTENTION

@@ -24,7 +24,7 @@ function* copyHistory(from: HistoryView, to: History, slice: SliceCounter): Slic
   if (retention === undefined) return
   to.retention = { ...retention, rules: retention.rules.map((rule) => ({ ...rule, records: 0, bytes: 0 })) }
   for (const { list } of retention.rules) {
-    for (const cursor = versions.fromFirst(list); cursor.at !== NONE; ) {
+    for (const cursor = versions.fromFirst(list); cursor.at !== NONE;) {
       const at = cursor.take()
       if (at !== NONE) to.load(versions.read(at))
       if (slice.full(rowUnits(at === NONE ? 0 : versions.records.valueBytes(at)))) yield

@@ -209,7 +209,7 @@ suite('write transactions', () => {
         txn.put('kvs', entry)
       }
     }
-    for (let done = 0; done < 100_000; ) {
+    for (let done = 0; done < 100_000;) {
       const size = 1 + random.int(400)
       rows.write((txn) => {
         for (let i = 0; i < size; i++) operate(txn)

@@ -33,7 +33,7 @@ test('the cost of catching up is proportional to the backlog, also while version
   put('a/rare/1', 'v')
   remove('delete-tree', 'a/')
   let [changes, total] = [0, 0]
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const { batch, slices } = readBatch(store, 'a/', after, 100)
     changes += batch.Changes!.length
     total += slices

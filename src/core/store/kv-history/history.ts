@@ -70,7 +70,7 @@ export class History implements HistoryView {
     const newest = this.versions.newest(key)
     const previous = newest === NONE ? unrecorded(before) : this.currentOrigin(newest)
     const bytes = this.append(rule, { key, change, previous, before, purge: false }, newest)
-    for (let freed = 0, extra = 0; extra < DROPS_PER_CHANGE && this.exceeds(rule, retention.time); ) {
+    for (let freed = 0, extra = 0; extra < DROPS_PER_CHANGE && this.exceeds(rule, retention.time);) {
       if (freed >= bytes) extra += 1
       freed += this.dropOldest(rule)
     }

@@ -229,7 +229,7 @@ export class PackedRecords {
   private eachPiece(address: number, visit: (piece: number, from: number, bytes: number) => void): void {
     const length = this.valueBytes(address)
     let piece = this.word(address, this.headBytes(address) >>> 2)
-    for (let from = 0; from < length; ) {
+    for (let from = 0; from < length;) {
       const bytes = pieceBytes(length - from)
       const next = this.word(piece, 0)
       visit(piece, from, bytes)

@@ -132,7 +132,7 @@ export function* changedSince(
     // Walk back to the oldest change after the point, and on to the change that made the version at the point.
     let undone = NONE
     let made: Origin | undefined
-    for (let address = newest; address !== NONE && made === undefined; ) {
+    for (let address = newest; address !== NONE && made === undefined;) {
       const isPurge = versions.records.isPurge(address)
       const change = versions.records.change(address)
       if (!isPurge && isReached(change, point)) made = change

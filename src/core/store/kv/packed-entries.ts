@@ -349,7 +349,7 @@ class EntryReader {
   }
 
   *heads(view: OrderedView<number>, prefix: string): Generator<EntryHead> {
-    for (const cursor = view.cursor(prefix); cursor.next(); ) yield this.head(cursor.key, cursor.value!)
+    for (const cursor = view.cursor(prefix); cursor.next();) yield this.head(cursor.key, cursor.value!)
   }
 
   /** Like `entry`, but reuses the copy of a large value that another list still holds. */

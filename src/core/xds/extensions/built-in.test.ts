@@ -109,7 +109,7 @@ test('a write refuses invalid arguments, but not those that are already stored',
   const write = async (fields: object) =>
     (await fetch(`${agent.http}/v1/config`, { method: 'PUT', body: JSON.stringify({ ...entry, ...fields }) })).text()
   // Blocks until the leader has written the bootstrap entry.
-  for (let index = '0', found = false; !found; ) {
+  for (let index = '0', found = false; !found;) {
     const response = await fetch(`${agent.http}/v1/config/service-defaults?index=${index}`)
     index = response.headers.get('x-consul-index')!
     found = (await response.text()).includes('builtin/lua')

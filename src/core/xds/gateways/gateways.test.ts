@@ -113,7 +113,7 @@ suite('API gateway', () => {
       ...(answer && { answer }),
       async prepare(agent) {
         const query = { Kind: 'bound-api-gateway', Name: 'edge', Datacenter: 'dc1' }
-        for (let reply = await agent.call('ConfigEntry.Get', query); reply.Entry === null; )
+        for (let reply = await agent.call('ConfigEntry.Get', query); reply.Entry === null;)
           reply = await agent.call('ConfigEntry.Get', { ...query, MinQueryIndex: reply.Index })
       },
     })

@@ -146,7 +146,7 @@ function* partsOf<T>(
   const separator = `,${indent}`
   yield before
   yield items.length === 0 ? brackets : `${brackets[0]}${indent}${head.join(separator)}`
-  for (let at = head.length; at < items.length; ) {
+  for (let at = head.length; at < items.length;) {
     const texts = at === 0 ? [] : ['']
     let text: Encoded = ''
     for (let chars = 0; at < items.length && chars < CHUNK_CHARS && typeof text === 'string'; at++) {

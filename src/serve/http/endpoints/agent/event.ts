@@ -46,7 +46,7 @@ async function readEvents(exchange: Exchange, signal: AbortSignal): Promise<Http
   const name = params.get('name')
   const waitMs = (options.MaxQueryTime ?? 0) / NANOS_PER_MS
   const until = backend.now() + Math.min(WAIT_MS_MAX, waitMs > 0 ? waitMs : WAIT_MS_MAX)
-  for (let stopping = false; ; ) {
+  for (let stopping = false; ;) {
     // Resolve the token again, since it may have lost permissions during the wait.
     const can = await authorizer(exchange)
     const found = backend.self.events().filter((event) => name === '' || event.Name === name)

@@ -223,7 +223,7 @@ function subRequest(exchange: Exchange, signal: AbortSignal, { url, mark, failur
 }
 
 async function sendKeepalives({ backend }: Exchange, stream: Stream): Promise<void> {
-  for (let lastSentAt = backend.now(); !stream.signal.aborted && !backend.stopping.aborted; ) {
+  for (let lastSentAt = backend.now(); !stream.signal.aborted && !backend.stopping.aborted;) {
     await backend.self.nextChange(lastSentAt + KEEPALIVE_MS - backend.now(), stream.signal)
     if (backend.now() < lastSentAt + KEEPALIVE_MS) continue
     lastSentAt = backend.now()

@@ -65,7 +65,7 @@ async function readSharedService(exchange: Exchange): Promise<HttpResponse | und
   const until = deadlineOf(exchange)
   const { rest: ServiceID, params, backend } = exchange
   const context = contextOf(exchange)
-  for (let blocking: QueryOptions = {}; ; ) {
+  for (let blocking: QueryOptions = {}; ;) {
     const { Index, Instances } = await readShared(exchange, { ServiceID, ...blocking }, context)
     const found = Instances[0]?.Service
     if (found === undefined) return undefined

@@ -171,7 +171,7 @@ function checkList(exchange: RpcExchange, reply: IndexedHealthChecks, options: Q
 function onlyPassing(rows: readonly CheckServiceNode[]): CheckServiceNode[] {
   const passing = rows.slice()
   let length = passing.length
-  for (let i = 0; i < length; ) {
+  for (let i = 0; i < length;) {
     if (passing[i]!.Checks.every((check) => check.Status === 'passing')) i += 1
     else passing[i] = passing[--length]!
   }
