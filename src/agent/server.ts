@@ -64,6 +64,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const bound = withPorts(deps, { server: port.address.port })
   const raft = await openRaft(bound, peersHost({ host, tls, datacenter, bindAddr }), deps.cluster)
   const { journal, statusChanges } = recordHistory(bound, raft)
+  raft.start()
   const restoredAt = trackRestores(raft.store)
   const federation = bound.config.connect.gatewayFederation
     ? (await import('./mesh/wan-federation/open.ts')).openFederation(bound, raft.store)

@@ -87,6 +87,8 @@ export interface RaftDeps {
 }
 
 export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 'retained' | 'chunks'> {
+  /** Applies the first entries of the log at once, so whatever must see every commit subscribes before. */
+  start(): void
   /** This server's Raft ID. */
   id: string
   replica: Replica
@@ -203,7 +205,6 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   const seed = await openSeed(seedDeps, opened.seed)
   const isNew = replica.status().lastIndex === 0 && seed.id === ''
   const initialServers = cluster ?? (foundsAtOnce(agent) ? [self] : undefined)
-  replica.start(isNew && initialServers !== undefined ? { servers: initialServers } : null)
   if (!config.dev) disposables.defer(startRecordingLastSeen(lastSeen))
   const snapshotSettings: SnapshotSettings = snapshotSettingsOf(config)
   reloads.onReload((reloaded) => void Object.assign(snapshotSettings, snapshotSettingsOf(reloaded)))
@@ -225,6 +226,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
   )
   const { propose, exactlyOnce, pendingWrites } = makeProposer({ host, config, store, replica, memory, writeMemory })
   return {
+    start: () => replica.start(isNew && initialServers !== undefined ? { servers: initialServers } : null),
     id: self.id,
     copies: disposables.adopt(new StateCopies({ host, disk, config, raft, store, chunks }), stop),
     store,
