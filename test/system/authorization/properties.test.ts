@@ -117,6 +117,8 @@ function comparable({ status, body }: Exchange, operation: string): unknown {
     // A position in the history is an index too.
     if (VOLATILE_FIELD.test(name) || (/^(ID|After|Before)$/.test(name) && /^[\d.]+$/.test(String(value))))
       return undefined
+    // This verdict counts hidden instances by design (docs/reference/drains.md).
+    if (name === 'LastHealthy') return undefined
     if (operation.startsWith('History.') && /^(Page|Status)$/.test(name) && String(value).startsWith('{'))
       return JSON.parse(value as string, stable)
     return Array.isArray(value) ? value.toSorted((a, b) => json(a).localeCompare(json(b))) : value

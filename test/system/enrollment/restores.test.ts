@@ -9,6 +9,7 @@ import { backupsIn } from '../../support/backups.ts'
 import { queryDns } from '../../support/dns-client.ts'
 import { EnrolledCluster, type Machine } from '../../support/enrolled.ts'
 
+const NO_WARNING = /^The previous state is saved as .*\n$/
 const SETTINGS = 'performance { raft_multiplier = 2 }'
 const keys = generateKeyPairSync('ec', { namedCurve: 'P-256' })
 const publicKey = JSON.stringify(keys.publicKey.export({ type: 'spki', format: 'pem' }))
@@ -80,9 +81,9 @@ test("a copy keeps its own machines, and not the original's", { timeout: 600_000
   await original.http(source, 'PUT', '/v1/kv/kept', 'x')
   const file = join(original.root, 'backup.snap')
   await run(original, source, 'snapshot', 'save', file)
-  assert.equal((await run(original, source, 'snapshot', 'restore', file)).stderr, '')
+  assert.match((await run(original, source, 'snapshot', 'restore', file)).stderr, NO_WARNING)
 
-  assert.equal((await run(copy, client, 'snapshot', 'restore', '-copy', file)).stderr, '')
+  assert.match((await run(copy, client, 'snapshot', 'restore', '-copy', file)).stderr, NO_WARNING)
   copy.token = original.token
   await server.kill().then(() => server.start())
   await copy.until('the data', async () => (await copy.http(client, 'GET', '/v1/kv/kept')).status === 200)
