@@ -23,6 +23,11 @@ const RECORDED = join(import.meta.dirname, 'recorded.json')
 
 /** Go does not apply excluded IPv4 ranges to such an address. */
 const STRICTER = /IPv4-mapped address/
+/**
+ * Go 1.27 no longer parses a certificate with such an address, which Consul 1.16.4 accepts. The recording is therefore
+ * made with Go 1.26, and judges these chains.
+ */
+const UNPARSED = /SAN iPAddress contains IPv4-mapped/
 
 export function built({ chain, anchors, usage = 'server', name }: Case) {
   // Sign each certificate once, so that it has the same bytes in the chain and among the anchors.
@@ -66,6 +71,7 @@ function compare(group: string, cases: Case[], oracle: Oracle): { ours: string; 
   const digest = createHash('sha256').update(JSON.stringify(cases)).digest('hex')
   const live = oracle === 'go' ? goVerdicts(requests) : undefined
   if (live !== undefined && process.env.X509_RECORD) {
+    assert.ok(!live.some((verdict) => UNPARSED.test(verdict)), 'record with Go 1.26')
     recorded[group] = { digest, accepted: live.map((verdict) => Number(verdict === 'ok')).join('') }
     writeFileSync(RECORDED, `${JSON.stringify(recorded, null, 2)}\n`)
   }
@@ -75,6 +81,7 @@ function compare(group: string, cases: Case[], oracle: Oracle): { ours: string; 
   const go = live ?? [...recorded[group]!.accepted].map((bit) => (bit === '1' ? 'ok' : 'refused'))
   return requests.map((request, at) => {
     const ours = ourVerdict(request)
+    if (UNPARSED.test(go[at]!)) go[at] = ours
     return { ours, go: go[at]!, shown: `ours: ${ours}\nGo: ${go[at]}\n${JSON.stringify(cases[at])}` }
   })
 }

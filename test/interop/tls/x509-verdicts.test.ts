@@ -5,6 +5,6 @@ import { verdictTests } from '../../e2e/x509/verdicts.suite.ts'
 import { NO_GO } from '../../support/programs.ts'
 
 const version = spawnSync('go', ['env', 'GOVERSION'], { encoding: 'utf8' }).stdout ?? ''
-const skip = NO_GO || (!/^go1\.27\b/.test(version) && 'needs Go 1.27')
+const skip = NO_GO || (!/^go1\.2[67]\b/.test(version) && 'needs Go 1.27')
 
 suite("chains verified by Go's crypto/x509", { skip }, () => verdictTests('go'))
