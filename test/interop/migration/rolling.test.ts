@@ -41,7 +41,8 @@ const ALIVE = 1
 
 const SETTINGS = {
   // An election can be slow on a busy machine, so lookups must be held for as long as it may take.
-  performance: { leave_drain_time: '100ms', rpc_hold_timeout: '30s' },
+  // Consul's followers do not retry a refused connection, so they must hear of their leader's leave before it exits.
+  performance: { leave_drain_time: '1s', rpc_hold_timeout: '30s' },
   autopilot: { server_stabilization_time: '200ms' },
   retry_interval: '500ms',
 }
