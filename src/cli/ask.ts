@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Millis } from '../base/text/units.ts'
 import { clearTimeout, setTimeout } from '../base/time/timers.ts'
+import { isLinux } from '../host/process/platform/os.ts'
 
 const STAT = '/proc/self/stat'
 
@@ -21,7 +22,7 @@ export function readAnswer(timeoutMs?: Millis): Promise<string | undefined> {
 
 /** A background job, as under `timeout`, is stopped when it reads from its terminal. Only Linux shows that. */
 export function isBackgroundJob(): boolean {
-  if (process.platform !== 'linux' || !existsSync(STAT)) return false
+  if (!isLinux || !existsSync(STAT)) return false
   const stat = readFileSync(STAT, 'latin1')
   const [_state, _parent, group, _session, _terminal, foreground] = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
   return foreground !== '-1' && foreground !== group

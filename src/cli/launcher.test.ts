@@ -182,7 +182,7 @@ suite('selects Node.js', () => {
     }
     mkdirSync(join(work, 'no-node/lib/node_modules/proconsul/src/cli'), { recursive: true })
     writeFileSync(join(work, 'no-node/lib/node_modules/proconsul/src/cli/main.ts'), '')
-    assert.match(run(bin, ['version'], { env: pathWith('v26.0.0') }).err, /npm ci.*\n.*Node\.js 26 /)
+    assert.match(run(bin, ['version'], { env: pathWith('v24.11.0') }).err, /npm ci.*\n.*Node\.js 26 /)
   })
 })
 
@@ -254,7 +254,7 @@ suite('the process', () => {
     writeFileSync(join(folder, 'node'), `#!/bin/sh\nkill -USR1 $$\n${script}\n`, { mode: 0o755 })
     const { code, err } = run(bin, ['agent'], { env: { PROCONSUL_NODE: join(folder, 'node'), INVOCATION_ID: '1' } })
     assert.equal(code, 7, err)
-    assert.equal(readFileSync(join(work, 'inspectors'), 'utf8'), 'undefined\n'.repeat(3))
+    assert.equal(readFileSync(join(work, 'inspectors'), 'utf8'), 'undefined\n'.repeat(2))
   })
   test("keeps the launcher's PID, so signals reach it", async () => {
     const bin = published('signals')

@@ -27,7 +27,6 @@ const ALLOWED = {
     'host/consul-data/in-use.ts',
     'host/consul-data/process-files.ts',
     'host/consul-data/raft-wal.ts',
-    'host/disk/lock.ts',
     'host/disk/page-file.ts',
     'host/old-log/lmdb-file.ts',
     'host/old-log/old-log.ts',

@@ -19,9 +19,11 @@ const URL_PASSWORD = /:\/\/[^\s/:@[]{0,128}:(?!\d{1,5}\/)([^\s"@]{1,128})@/g
 /** A value that is kept elsewhere. A password can start with any character, so a bracket must be closed. */
 const REFERENCE =
   /^(?:[$%#]\{[^}]*\}|[$%]\([^)]*\)|<%[^%]*%>|\{\{[^}]*\}\}|ENC\(|vault:|\/(?:etc|run|var|opt|srv|home|root|usr|mnt|tmp|data|secrets?|vault|config)\/)/
+const SWITCHES = ['true', 'false', 'yes', 'no', 'on', 'off', 'null', 'none']
 /** A switch, a short number, nothing, a variable or a placeholder. */
 const WORD = [
-  String.raw`[Tt]rue|TRUE|[Ff]alse|FALSE|[Yy]es|[Nn]o|[Oo]n|[Oo]ff|[Nn]ull|NULL|[Nn]one|\d{1,4}|\{\}|\[\]`,
+  ...SWITCHES.flatMap((word) => [word, word.toUpperCase(), word[0]!.toUpperCase() + word.slice(1)]),
+  String.raw`\d{1,4}|\{\}|\[\]`,
   String.raw`\$(?:[A-Z]+|[A-Z]*_[A-Z_\d]*|[a-z]+_[a-z_]+)|%[A-Z_]+%|<[^<>]*>`,
 ].join('|')
 const WHOLE_WORD = new RegExp(`^(?:${WORD})?$`)
