@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import { compileGoRegexp, GoRegexpError } from './regexp.ts'
+import { compileGoRegexp, compileLoggedGoRegexp, GoRegexpError } from './regexp.ts'
 
 const matches = (pattern: string, text: string): boolean => compileGoRegexp(pattern).test(text)
 
@@ -142,4 +142,10 @@ suite("Go's regular expressions", () => {
     assert.equal(matches('^(a+)+$', `${'a'.repeat(2000)}b`), false)
     assert.equal(matches('(a*)*(a*)*b', 'a'.repeat(500)), false)
   })
+})
+
+test('groups nest as deeply as in Go, whose servers accept such a template', () => {
+  const nested = (open: string, depth: number) => `${open.repeat(depth)}a${')'.repeat(depth)}`
+  assert.ok(compileLoggedGoRegexp(nested('(', 999)).test('a'))
+  assert.ok(compileLoggedGoRegexp(nested('(?:', 2000)).test('a'))
 })
