@@ -15,8 +15,13 @@ const LATER_BLOCKS = ['identity', 'identity_prefix']
 /** The usual key of a comment in JSON. */
 const COMMENT = '//'
 const SHOWN_CHARS_MAX = 100
-/** That of a pattern or a regular expression, but not that of a certificate's name, such as `*.example.com`. */
-const WILDCARD = /\.\*$|\*(?!\.[\w-]{1,63}\.\w)/
+/** That of a pattern or a regular expression. */
+const WILDCARD = /\.\*$|\*/
+/** The start of a certificate's name, such as `*.example.com`, as a segment of a key. */
+const CERTIFICATE =
+  /(?<=^|\/)\*(?=(?:\.[\w-]{1,63}){1,8}\.(?:com|net|org|io|dev|cloud|cn|internal|local|consul)(?:$|[./]))/g
+/** Each is compared with all rules. Any further ones need the exact rule that they stand for. */
+const COMPARED_MAX = 100
 
 interface Rule {
   resource: string
@@ -65,22 +70,38 @@ export function literalDenial(rules: readonly Rule[]): string | undefined {
   const all = new Set(rules.map(written))
   const denials = new Set(rules.filter(({ level }) => level === 'deny').map(written))
   const twin = (rule: Rule) => ({ ...rule, prefix: !rule.prefix })
-  const denial = suspects.find((rule) =>
-    WILDCARD.test(rule.name)
-      ? !denials.has(written(intended(rule)!)) && !denials.has(written(twin(rule)))
-      : !all.has(written(intended(rule)!)),
-  )
+  const denial = suspects.find((rule, i) => {
+    const meant = intended(rule)!
+    const isBeside =
+      wildcardAt(rule) < 0 ? all.has(written(meant)) : denials.has(written(meant)) || denials.has(written(twin(rule)))
+    return !isBeside && !(i < COMPARED_MAX && isDenied(meant, rules))
+  })
   if (denial === undefined) return undefined
   const shorter = (rule: Rule) => written({ ...rule, name: rule.name.slice(0, SHOWN_CHARS_MAX) })
   const problem = `${shorter(denial)} matches that name literally, and would deny nothing else; write ${shorter(intended(denial)!)} instead`
-  if (!WILDCARD.test(denial.name)) return `${problem}, or as well`
+  if (wildcardAt(denial) < 0) return `${problem}, or as well`
   return `${problem}, or list the names. If the name does contain a "*", add ${shorter(twin(denial))} { policy = "deny" }`
+}
+
+/** Whether the longest prefix around a rule's names denies, and no rule among them grants. */
+function isDenied({ resource, name }: Rule, rules: readonly Rule[]): boolean {
+  let around: Rule | undefined
+  for (const rule of rules) {
+    if (rule.resource !== resource) continue
+    if (rule.level !== 'deny' && rule.name.startsWith(name)) return false
+    if (rule.prefix && name.startsWith(rule.name) && rule.name.length >= (around?.name.length ?? 0)) around = rule
+  }
+  return around?.level === 'deny'
+}
+
+function wildcardAt({ resource, name }: Rule): number {
+  return (resource === 'key' ? name.replace(CERTIFICATE, '_') : name).search(WILDCARD)
 }
 
 /** @returns undefined if the rule means what it seems to */
 function intended(rule: Rule): Rule | undefined {
   const isKey = rule.resource === 'key'
-  const wildcard = rule.name.search(WILDCARD)
+  const wildcard = wildcardAt(rule)
   const isPattern = wildcard >= 0
   const isPath = isKey && rule.name.startsWith('/')
   const name = rule.name.slice(isPath ? 1 : 0, isPattern ? wildcard : undefined)
