@@ -248,6 +248,10 @@ test('an export hides the keys that evidently hold a secret, unless it is to hav
     'h/url': 'postgres://shop:/hunt/er2@db/shop',
     'h/unclosed/password': '$(hunter2',
     'h/json/secret': '{"user": "shop", "value": "hunter2"}',
+    'j/ampersand': 'password=1234&hunter2',
+    'j/dollar/password': '$uper_secret',
+    'j/comment': 'secret: | # prod\n\n  hunter2',
+    'j/escaped': JSON.stringify({ cfg: '{"password":"hunter2"}' }),
     'rails/secret_key_base': 'hunter2',
     tls: '-----BEGIN EC PRIVATE KEY-----\nhunter2',
   }
@@ -261,6 +265,10 @@ test('an export hides the keys that evidently hold a secret, unless it is to hav
     'i/data': 'password: <your password>\ntoken: NULL\nsecret = %(db)s\napi_key: {{ vault.key }}\npasswd=""\n',
     'i/nested': '{"secret": {"name": "db"}, "token": null, "url": "https://id:8443/users/a@b"}',
     'i/flow': 'secret: {name: db}\npassword: \x24{A:b} # or "c"\nToken=Off;Port=5432',
+    'k/defaults': 'password: \x24{DB_PASSWORD:}\nTOKEN=\x24{API_TOKEN:-}\nsecret: |\n  \x24{DB_SECRET}',
+    'k/template': 'password = "{{ key "db/pw" }}"\ntoken = "\x24{file("x")}"\nsecret = { name = "db" }',
+    'k/forgot_password': '{"enabled": true, "ttl": "1h"}',
+    'k/url': 'https://example.com/?token=1&page=2',
     repository: 'ssh://git@example.com:22/a',
   }
   const keys = Object.entries({ ...secret, ...plain }).map(([name, text]) => ({
