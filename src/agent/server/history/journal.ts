@@ -129,6 +129,8 @@ export class Journal {
     this.#isOpenChanged = true
     if (hasNews) for (const listener of this.#listeners) listener()
     if (timeline.open !== open) for (const { number } of timeline.dropUnwritten()) this.#obsolete.add(number)
+    // After a crash, the log brings back any other event, but a snapshot has replaced the log.
+    if (isGap && entry.gap === 'snapshot') return this.#flushWithin(0)
     this.#flushWithin(hasNews ? FLUSH_MS : IDLE_FLUSH_MS)
   }
 
