@@ -132,7 +132,8 @@ const stop = command({
       const selected = all.filter(selectedBy(flags))
       const matching = selected.filter(({ Reason }) => Reason === (flags.reason ?? Reason))
       const own = flags.all ? matching.map((each) => [each]) : ownByTarget(flags.author ?? accountName(io), matching)
-      if (own.length === 0) return fail(io, selected[0] ? listed(io, notOwn(selected[0])) : NO_DRAIN)
+      if (own.length === 0)
+        return fail(io, selected[0] ? listed(io, notOwn(matching[0] ?? selected[0], matching.length === 0)) : NO_DRAIN)
       const ambiguous = own.filter((drains) => drains.length > 1)
       for (const drains of ambiguous) io.err(listed(io, several(drains[0]!)))
       const ids = new Set(own.flatMap((drains) => (drains.length === 1 ? drains[0]!.ID : [])))
@@ -153,10 +154,10 @@ function ownByTarget(author: string, drains: readonly Drain[]): Drain[][] {
 }
 
 const authorOf = ({ Author }: Drain) => Author || 'an unnamed author'
-const notOwn = (drain: Drain) =>
-  `No drain of yours matches. ${targetOf(drain)} is drained by ${authorOf(drain)} (${drain.ID}): ${drain.Reason}. To stop it, give its ID, -author or -all.`
+const notOwn = (drain: Drain, differsInReason: boolean) =>
+  `No drain ${differsInReason ? 'has that reason' : 'of yours matches'}. ${targetOf(drain)} is drained by ${authorOf(drain)} (${drain.ID}): ${drain.Reason}. To stop it, give its ID${differsInReason ? '' : ', -author or -all'}.`
 const several = (drain: Drain) =>
-  `Error: ${targetOf(drain)} has several drains by ${authorOf(drain)}. Choose one by its ID or -reason, or give -all.`
+  `Error: ${targetOf(drain)} has several drains by ${unnumberedAuthor(authorOf(drain))}. Choose one by its ID or -reason, or give -all.`
 
 /** @param selected those of them that stay get a warning */
 async function stopAll(

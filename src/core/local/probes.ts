@@ -31,7 +31,7 @@ const NEVER = Number.POSITIVE_INFINITY
 const REPEATS_MS = [1_000, 10_000] as const
 /** A probe's own words for a refused connection, with the port. */
 const REFUSAL =
-  /^(?:\w+ "[^"]*": |Failed to dial to \S+ |rpc error: .{0,128}?)?(?:dial tcp|read udp) \S+(:\d+): \w+: connection refused/
+  /^(?:\w+ "(?:[^"\\]|\\.)*": |Failed to dial to \S+ |rpc error: .{0,128}?)?(?:dial tcp|read udp) \S+(:\d+): \w+: connection refused/
 
 interface Schedule {
   probe: Probe

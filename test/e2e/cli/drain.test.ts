@@ -67,7 +67,7 @@ test("a stop by selection leaves other people's drains", async () => {
   assert.deepEqual(await left(), ['deployment', 'disk', 'test', 'x'])
   const stopped = await cli(`drain stop ${WEB} -reason=deployment`)
   assert.match(stopped, /^0 Stopped drain \S+ of web on a\nWarning: .*still drained/)
-  assert.match(await cli(`drain stop ${WEB} -reason=deployment`), /^1 No drain of yours matches/)
+  assert.match(await cli(`drain stop ${WEB} -reason=deployment`), /^1 No drain has that reason/)
   assert.deepEqual(await left(), ['disk', 'test', 'x'])
   await cli(`drain stop ${WEB}`)
   assert.match(await cli(`drain stop ${WEB}`), /^1 No drain of yours matches. web on a is drained by (ann|bob) /)
