@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { startAutoJoinMock } from '../../support/aws.ts'
 import { checkPackagedDemo } from '../../support/demo.ts'
@@ -32,9 +32,11 @@ export function executable(packages: string): void {
     execFileSync('chmod', ['755', program])
     if (!isRoot) return
     const linked = execFileSync('ldd', [program], { encoding: 'utf8' })
-    for (const [library] of linked.matchAll(/\/\S+/g)) {
-      mkdirSync(join(root, dirname(library)), { recursive: true })
-      copyFileSync(library, join(root, library))
+    for (const [, arrow, library] of linked.matchAll(/(=> )?(\/\S+)/g)) {
+      // Without its cache, the loader searches only the standard folders.
+      const copy = join(root, arrow ? `lib/${basename(library!)}` : library!)
+      mkdirSync(dirname(copy), { recursive: true })
+      copyFileSync(library!, copy)
     }
     mkdirSync(join(root, 'data'))
     // Spawning needs /dev/null for unused standard streams.

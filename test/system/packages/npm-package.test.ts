@@ -225,7 +225,7 @@ describe('the published package', { skip: NO_OLDEST_NODE }, () => {
     await cluster.until('a write', () => client.must('PUT', '/v1/kv/color', 'green'))
     assert.equal((await client.request('PUT', '/v1/kv/color', 'red', '')).status, 403)
     const { Stats } = await server.must<{ Stats: { runtime: { version: string } } }>('GET', '/v1/agent/self')
-    assert.equal(Stats.runtime.version, `node v${/[\d.]+/.exec(MANIFEST.engines.node)}`)
+    assert.equal(Stats.runtime.version, `node v${/\d+/.exec(MANIFEST.engines.node)}.0.0`)
     await cluster.until('a root', async () => (await server.request('GET', '/v1/connect/ca/roots')).status === 200)
     // The new root is cross-signed by the package's signing process.
     const rotation = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }

@@ -41,7 +41,8 @@ suite('editing keys', { skip, timeout: 400_000 }, () => {
   test('an edit keeps flags, line endings, a BOM and a missing final newline', async () => {
     await kv.consul.kv.put('exact', '\ufeffone\r\ntwo\nthree\r\nfour\rfive', { flags: FLAGS })
     await visit('kv/exact/edit')
-    await text('5 lines · Mixed line endings · BOM')
+    await text('5 lines · BOM')
+    assert.equal(await kv.page.getByLabel('Line endings').inputValue(), 'mixed')
     assert.equal(await editor('Flags').inputValue(), String(FLAGS))
     await button('Save').waitFor()
     await editor().focus()
