@@ -107,7 +107,8 @@ async function signed(
       const parts = { name: subject, keys, notBefore, notAfter, extensions, signingAlgorithm: algorithm }
       return `${await x509.X509CertificateGenerator.createSelfSigned(parts)}\n`
     },
-    issue: (requested = {}) => signed(`CN=${requested.names?.[0] ?? 'somebody'}`, requested, own),
+    issue: (requested = {}) =>
+      signed(`CN=${(requested.names?.[0] ?? 'somebody').replaceAll(';', '\\;')}`, requested, own),
     intermediate: (name, requested) => signed(`CN=${name}`, { untilDays: 3650, ...requested, isCa: true }, own),
   }
 }

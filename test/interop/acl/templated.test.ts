@@ -75,6 +75,12 @@ suite('templated policies', { timeout: 300_000 }, () => {
     replica = await secondary('dc2', true)
     remote = await secondary('dc3', false)
     for (const each of [server, client, replica, remote]) await writable(all, each)
+    // Until then it asks the primary, and could accept a new token that its first copy then lacks.
+    await all.until('the first replication of tokens', async () => {
+      return (
+        (await replica.must<{ ReplicatedTokenIndex: number }>('GET', '/v1/acl/replication')).ReplicatedTokenIndex > 0
+      )
+    })
   })
   after(() => all.stop())
 
