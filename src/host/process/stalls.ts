@@ -108,7 +108,6 @@ function endActivity(): void {
   startActivity(undefined)
 }
 
-/** Node.js before 22.19 reports only the time of the whole process. */
 function threadCpuMs(): Millis {
   const { user, system } = process.threadCpuUsage()
   return (user + system) / 1000
