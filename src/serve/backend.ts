@@ -134,8 +134,8 @@ export interface Self {
   deregisterService(id: string, origin?: Origin): Promise<void>
   registerCheck(registration: CheckRegistration): Promise<void>
   deregisterCheck(id: string, origin?: Origin): Promise<void>
-  /** Sets the status of a TTL check. Throws `ConsulError`. */
-  updateCheck(id: string, status: string, output: string): Promise<void>
+  /** Sets the status of a TTL check. Throws `ConsulError`. @param token of the request, which has been authorized */
+  updateCheck(id: string, status: string, output: string, token?: string): Promise<void>
   /** Resolves to true when local services or checks may have changed, or false on timeout or abort. */
   nextChange(timeoutMs: Millis, signal: AbortSignal): Promise<boolean>
   /**

@@ -30,6 +30,7 @@ import { localDefinitions } from './definitions.ts'
 import { LocalDriver, type LocalDriverDeps } from './driver.ts'
 import { readLastRun, recordLastRun } from './last-run.ts'
 import { OwnDrains } from './own-drains.ts'
+import { followRotations } from './rotated-tokens.ts'
 import { openSidecarPorts } from './sidecar-ports.ts'
 import { openUnsyncedFile } from './unsynced-file.ts'
 
@@ -121,6 +122,11 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const drains = await followDrains(deps, core)
   const withDefaults = defaultsFetcher(deps, core, central)
   const collisions = new KnownCollisions(config.services)
+  const onHeartbeat = followRotations({
+    resolveToken: deps.resolveToken,
+    tokenOf: (check) => core.requestTokenOf(check),
+    send: (input) => driven.send(input),
+  })
 
   async function load(newConfig: ReloadableConfig, others = core.services().map(({ service }) => service)) {
     const definitions = localDefinitions(newConfig, others)
@@ -173,8 +179,10 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
       deregisterCheck: (id, origin) => driver.submit({ kind: 'deregister-check', id, origin }),
       sidecarPorts: config.sidecarPorts,
       maintain: (options) => driver.submit({ kind: 'maintain', ...options }),
-      updateCheck: (id, status, output) =>
-        driver.submit({ kind: 'update-check', id, status, output, date: host.date() }),
+      updateCheck(id, status, output, token = '') {
+        onHeartbeat(id, token)
+        return driver.submit({ kind: 'update-check', id, status, output, date: host.date() })
+      },
       nextChange: (timeoutMs, signal) => driver.nextChange(timeoutMs, signal),
     },
     own: core.own,

@@ -203,6 +203,12 @@ export class Local implements Core<LocalInput, LocalEffect> {
     return found
   }
 
+  /** The token with which a request has registered the check; "" if it has none, or comes from the configuration. */
+  requestTokenOf(check: string): string {
+    const entry = this.#state.check(check)
+    return entry === undefined || entry.configured ? '' : entry.token
+  }
+
   conditionalTags(): ConditionalTagState[] {
     return this.#tags.states()
   }
@@ -323,6 +329,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
       case 'tokens-changed':
         registry.tokensChanged()
         return this.#sync.tokensChanged(now)
+      case 'token-rotated':
+        return registry.rotateToken(now, input.check, input.from, input.to)
       case 'agent-token-resolved':
         this.#state.readsAllServices = input.readsAllServices
         return

@@ -203,6 +203,8 @@ export type LocalInput =
   | { kind: 'readmitted' }
   /** The agent's tokens changed, so denied syncs may now succeed. */
   | { kind: 'tokens-changed' }
+  /** The token `from`, which has registered the check, has been rotated to `to`, with which the check is updated. */
+  | { kind: 'token-rotated'; check: string; from: string; to: string }
   /** Whether the agent's present token may read every service, including those that are not registered yet. */
   | { kind: 'agent-token-resolved'; readsAllServices: boolean }
   /** The cluster size, which scales the sync interval. */

@@ -38,6 +38,7 @@ import type {
 } from './messages.ts'
 import { persistedCheck, persistedDefaults, persistedService, persistedState } from './persisted.ts'
 import { Rivals } from './rivals.ts'
+import { registeredTogether } from './rotation.ts'
 import { sameData } from './same.ts'
 import type { LocalState, ServiceEntry } from './state.ts'
 import { registrationToken } from './tokens.ts'
@@ -309,6 +310,18 @@ export class Registry {
     for (const id of this.#state.services.keys()) this.#watchDefaults(id)
   }
 
+  rotateToken(now: Instant, checkId: string, from: string, to: string): void {
+    const { services, checks } = registeredTogether(this.#state, this.#undo, checkId, from)
+    for (const id of services) {
+      const entry = Object.assign(this.#state.services.get(id)!, { token: to })
+      const { Locality, ...own } = entry.registered ?? entry.service!
+      const isInherited = Locality === undefined || Locality === this.#context.settings.locality
+      this.#persistService(isInherited ? own : { ...own, Locality })
+      this.#watchDefaults(id)
+    }
+    for (const id of checks) this.#changeToken(now, id, to)
+  }
+
   #setService(entry: ServiceEntry & { service: NodeService }): void {
     this.#state.setService(entry.service.ID, { ...entry, service: this.#tags.applied(entry.service, entry.tagging) })
   }
@@ -357,7 +370,7 @@ export class Registry {
     this.storeService(now, service, { token, defaults, tagsFrom: tagging.tagsFrom })
   }
 
-  /** The checks of a renamed service have tokens for its old name. */
+  /** After a rotation, and for the checks of a renamed service, whose tokens are for its old name. */
   #changeToken(now: Instant, id: string, token: string): void {
     const { check, run, configured } = this.#state.check(id)!
     const store = () => this.#storeCheck(now, check, { run, token }, configured ? 'defined' : 'api')

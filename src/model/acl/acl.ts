@@ -2,7 +2,7 @@
  * ACL rows (tokens, policies, roles, binding rules and auth methods) and the commands that change them. Authorization
  * is in core/acl.
  */
-import type { Index } from '../../base/text/units.ts'
+import { type Index, NANOS_PER_SECOND, type Nanos } from '../../base/text/units.ts'
 import { RAFT_INDEX_FIELDS } from '../catalog/node.ts'
 import { omit } from '../field-tables.ts'
 import {
@@ -35,6 +35,9 @@ export const AUTO_CONFIG_TOKEN_PREFIX = 'Auto Config Token for Node '
 export const ANONYMOUS_SECRET = 'anonymous'
 /** Names of Consul's root authorizers, which cannot be used as token secrets. */
 export const ROOT_SECRETS: ReadonlySet<string> = new Set(['allow', 'deny', 'manage'])
+
+/** The shortest lifetime of a token that expires. */
+export const TOKEN_TTL_MIN: Nanos = 60 * NANOS_PER_SECOND
 
 /** Whether the request has a token other than the anonymous one. */
 export function isAuthenticated(secret = ''): boolean {
@@ -103,6 +106,8 @@ export const aclToken = plainStruct('ACLToken', {
   AuthMethod: string,
   ExpirationTime: pointer(time),
   ExpirationTTL: nanos,
+  /** The accessor ID of the token to which this one has been rotated. A Proconsul extension. */
+  SuccessorID: sparse(string),
   CreateTime: always(time),
   Hash: always(bytes),
   ...RAFT_INDEX_FIELDS,

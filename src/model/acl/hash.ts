@@ -27,7 +27,8 @@ const grantParts = (holder: GrantHolder) => mapGrants<string, GrantKind>(holder,
 export function tokenHash(token: AclToken): Uint8Array {
   const name = token.Name ? JSON.stringify(token.Name) : ''
   const own = [name, token.Description, token.Type, token.Rules, token.Local ? 'local' : 'global']
-  return hashOf([...own, ...grantParts(token)])
+  // The expiry is not hashed, so only the successor makes a secondary datacenter fetch a rotated token again.
+  return hashOf([...own, ...grantParts(token), token.SuccessorID])
 }
 
 export function policyHash({ Name, Description, Rules, Datacenters }: AclPolicy): Uint8Array {
@@ -44,7 +45,7 @@ type NotHashed = 'ID' | 'Hash' | 'CreateIndex' | 'ModifyIndex'
 type TokenIdentity = 'AccessorID' | 'SecretID' | 'AuthMethod' | 'ExpirationTime' | 'ExpirationTTL' | 'CreateTime'
 true satisfies Covers<
   AclToken,
-  'Name' | 'Description' | 'Type' | 'Rules' | 'Local' | GrantKind | TokenIdentity | NotHashed
+  'Name' | 'Description' | 'Type' | 'Rules' | 'Local' | 'SuccessorID' | GrantKind | TokenIdentity | NotHashed
 >
 true satisfies Covers<AclPolicy, 'Name' | 'Description' | 'Rules' | 'Datacenters' | 'Syntax' | NotHashed>
 true satisfies Covers<AclRole, 'Name' | 'Description' | GrantKind | NotHashed>

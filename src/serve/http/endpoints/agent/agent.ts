@@ -333,7 +333,7 @@ async function reportCheck(exchange: Exchange, status: CheckStatus, output: stri
   if (shared) return shared
   vetCheckUpdate(await authorizer(exchange), exchange, exchange.rest)
   const { rest: id, backend } = exchange
-  await backend.self.updateCheck(id, status, output).catch((error: unknown) => {
+  await backend.self.updateCheck(id, status, output, token(exchange)).catch((error: unknown) => {
     throw backend.self.checks().some(({ check }) => check.CheckID === id) ? error : unknownCheck(id)
   })
   return done()
