@@ -33,6 +33,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'acl.tokens.delete': ({ acl }) => acl.tokens.delete('a'),
   'acl.tokens.list': ({ acl }) => acl.tokens.list({ policy: 'p', role: 'r', authMethod: 'm', service: 's' }),
   'acl.tokens.self': ({ acl }) => acl.tokens.self(),
+  'acl.tokens.rotate': ({ acl }) => acl.tokens.rotate('a', '24h'),
   'acl.tokens.clone': ({ acl }) => acl.tokens.clone('a', { Description: 'd' }),
   'acl.policies.create': ({ acl }) => acl.policies.create({ Name: 'p' }),
   'acl.policies.read': ({ acl }) => acl.policies.read('p'),

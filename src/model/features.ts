@@ -91,6 +91,10 @@ export const FEATURES = {
   'session-creators': { title: "records of sessions' creators", level: 14 },
   /** Never refused: an agent withdraws a failing instance instead (core/local/sync-instance.ts). */
   'check-updates': { title: "updates of checks with the agent's token", level: 14 },
+  /** A server without it would forget that a token has been rotated. Other datacenters need only the expiry. */
+  'token-rotation': { title: 'token rotations', level: 14 },
+  /** Only `consul acl team create` refuses it. A server without it ignores the rules, which then grant nothing. */
+  'role-rules': { title: 'ACL rules for roles', level: 14 },
   'acl-cas': { title: 'conditional ACL writes' },
 } as const satisfies Record<string, FeatureInfo>
 

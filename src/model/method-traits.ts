@@ -259,6 +259,7 @@ const WRITES = {
   'ACL.RoleSet': ACL_WRITE,
   'ACL.TokenClone': { ...WRITE, rate: 'read', datacenter: 'tokens' },
   'ACL.TokenDelete': { ...WRITE, datacenter: 'tokens', revokes: always, changes: 'acl' },
+  'ACL.TokenRotate': { ...WRITE, size: 'small', datacenter: 'tokens', changes: 'acl' },
   'ACL.TokenSet': { ...WRITE, datacenter: 'token-set', changes: 'acl' },
   'Agentless.Deregister': { ...WRITE, revokes: always },
   'Agentless.Maintenance': { ...WRITE, revokes: always },

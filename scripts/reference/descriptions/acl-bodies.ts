@@ -39,6 +39,7 @@ export const ACL_BODIES = {
     ...GRANTS,
     Local: 'The token is valid only in this datacenter, and is not replicated.',
     ExpirationTTL: 'Lifetime from its creation, at least `1m`; unlimited by default.',
+    SuccessorID: 'The accessor ID of the token to which this one has been rotated. Ignored in a request.',
     ExpirationTime: 'The end of its lifetime instead. It cannot be changed.',
     AuthMethod: 'Set by the servers on a token from a login.',
     CreateTime: READ_ONLY,

@@ -5,7 +5,7 @@
  */
 
 import type { Log } from '../../base/logging/log.ts'
-import { requirePermission } from '../../core/acl/denied.ts'
+import { requireTokenAccess } from '../../core/methods/acl/token-reach.ts'
 import { requestUse } from '../../core/methods/feature-uses.ts'
 import type { IntentionSettings } from '../../core/methods/mesh/intention-policy.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
@@ -288,7 +288,7 @@ export class Dispatch implements Caller {
   async #forwardToPrimary<M extends Method>(method: M, args: Args<M>, context: CallContext): Promise<Reply<M>> {
     const { config, resolveToken, callRemote } = this.#deps
     const { primaryDatacenter: Datacenter } = config
-    requirePermission((await resolveToken((args as QueryOptions).Token ?? '')).authorizer, 'acl', 'write', '')
+    requireTokenAccess((await resolveToken((args as QueryOptions).Token ?? '')).authorizer, 'write')
     return callRemote(Datacenter, method, { ...args, Datacenter }, context)
   }
 

@@ -92,8 +92,9 @@ export function belongsToPrimary(txn: ReadTxn, method: Method, args: unknown): b
       const { ACLToken } = args as Args<'ACL.TokenClone'>
       return tokenByAccessor(txn, ACLToken.AccessorID)?.Local === false
     }
-    case 'ACL.TokenDelete': {
-      const { TokenID } = args as Args<'ACL.TokenDelete'>
+    case 'ACL.TokenDelete':
+    case 'ACL.TokenRotate': {
+      const { TokenID } = args as Args<'ACL.TokenDelete' | 'ACL.TokenRotate'>
       if (uuidError(TokenID) !== undefined || TokenID === ANONYMOUS_TOKEN_ID) return false
       return tokenByAccessor(txn, TokenID)?.Local !== true
     }

@@ -22,6 +22,7 @@ import {
   type NodeTokenKind,
   nodeTokenAccessor,
   nodeTokenDescription,
+  REPLICATION_TOKEN_DESCRIPTION,
   replicationAccessor,
   SHARED_DNS_ACCESSOR,
 } from '../../model/cluster/enrollment-rows.ts'
@@ -156,7 +157,7 @@ export class OwnedAcls {
     const tokenOf = (key: string, root: string) => ({
       AccessorID: replicationAccessor(fingerprintOf(root)),
       SecretID: replicationSecret(key),
-      Description: 'Replication token of enrolled servers',
+      Description: REPLICATION_TOKEN_DESCRIPTION,
       Policies: linkTo(MANAGEMENT_POLICY_ID),
     })
     return this.#createMissing(CAKeys.flatMap((key, at) => (key === '' ? [] : tokenOf(key, Trust.Roots[at]!))))

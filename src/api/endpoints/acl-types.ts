@@ -77,10 +77,18 @@ export interface AclToken extends Stored, Grants {
   AuthMethod?: string
   ExpirationTTL?: string
   ExpirationTime?: string
+  /** The accessor ID of the token to which this one has been rotated. */
+  SuccessorID?: string
   CreateTime: string
   Hash: string
   /** Only for legacy tokens. */
   Rules?: string
+}
+
+/** The successor of a rotated token. */
+export interface AclTokenRotation extends AclToken {
+  /** When the rotated token expires. */
+  GraceEndTime: string
 }
 
 /** The secret is redacted unless the caller has `acl:write`. */

@@ -33,6 +33,7 @@ import type {
   AclTokenExpanded,
   AclTokenInput,
   AclTokenListed,
+  AclTokenRotation,
   LegacyAcl,
 } from './acl-types.ts'
 
@@ -78,6 +79,13 @@ export interface Tokens extends AclResource<AclToken, AclTokenInput, AclTokenLis
   /** Reads the request's own token. */
   self(options?: ReadOptions): Promise<AclToken>
   clone(accessor: string, input?: Pick<AclTokenInput, 'Description'>, options?: RequestOptions): Promise<AclToken>
+  /**
+   * Creates a token with the same grants, scope and lifetime, and ends this one after a grace period. A Proconsul
+   * extension.
+   * @param grace a duration such as `24h`
+   * @throws UnsupportedFeatureError if the agent is too old
+   */
+  rotate(accessor: string, grace: string, options?: RequestOptions): Promise<AclTokenRotation>
 }
 
 /** The built-in templates of templated policies. */
@@ -234,6 +242,11 @@ export function makeAcl(caller: Caller): Acl {
           .value,
       self: (options) => get('token/self', options),
       clone: (accessor, input = {}, options = {}) => put(`token/${escapePath(accessor)}/clone`, options, input),
+      async rotate(accessor, grace, options) {
+        await requireFeature(caller, 'token-rotation', options)
+        const path = `/v1/acl/token/rotate/${escapePath(accessor)}`
+        return decodeJson(expectOk(await caller.send('PUT', path, options, { grace })))
+      },
     },
     policies: {
       ...resource<AclPolicy, AclPolicyInput, AclPolicyListed>('policy', 'policies'),

@@ -15,7 +15,8 @@ export const AUTHORIZE = '/v1/internal/acl/authorize'
 /** Consul's limit for one request. */
 const PROBES_MAX = 64
 /** Consul 1.8 fails a request with one of the others. */
-const OLDEST_RESOURCES = RESOURCES.filter((each) => each !== 'mesh' && each !== 'peering')
+const CONSUL_RESOURCES = RESOURCES.filter((each) => each !== 'role')
+const OLDEST_RESOURCES = CONSUL_RESOURCES.filter((each) => each !== 'mesh' && each !== 'peering')
 
 export type Token = Pick<AclToken, 'AccessorID' | GrantKind>
 
@@ -53,7 +54,9 @@ export class Permissions {
     // differences). Source: Consul's acl/policy_merger.go.
     if (this.#merging.has(token)) return "using a token with two rules for one service alters Consul's cached policies"
     const policies = this.#policies.get(token)!
-    const general = (hasAllResources ? RESOURCES : OLDEST_RESOURCES).flatMap((resource) => probes(resource, 'other'))
+    const general = (hasAllResources ? CONSUL_RESOURCES : OLDEST_RESOURCES).flatMap((resource) =>
+      probes(resource, 'other'),
+    )
     const named = policies.flatMap(({ rules }) => rules).filter(({ name }) => name !== '')
     const specific = shuffle(named, random)
       .slice(0, PROBES_MAX)

@@ -1,6 +1,6 @@
 /**
  * The `Authorizer` interface, which guards all access to data. Resources and access levels are those of Consul's ACL
- * system (1.4 and later). permissions.ts evaluates a token's rules.
+ * system (1.4 and later), and `role`, with which Proconsul delegates tokens. permissions.ts evaluates a token's rules.
  */
 import { quoteGo } from '../../base/go/quote.ts'
 
@@ -16,16 +16,18 @@ export const RESOURCES = [
   'operator',
   'peering',
   'query',
+  'role',
   'service',
   'session',
 ] as const
 export type Resource = (typeof RESOURCES)[number]
 
 /**
- * `write-prefix`: write access to everything under the segment, including names with their own rules. `write-any`:
- * write access to at least one name. `read-all`: read access to every name. The last two ignore the segment.
+ * `write-prefix`: write access to everything under the segment, including names with their own rules. `write-any`
+ * and `read-any`: that access to at least one name. `read-all`: read access to every name. The last three ignore the
+ * segment.
  */
-export type Access = 'read' | 'list' | 'write' | 'write-prefix' | 'write-any' | 'read-all'
+export type Access = 'read' | 'list' | 'write' | 'write-prefix' | 'write-any' | 'read-any' | 'read-all'
 
 export interface Authorizer {
   /**

@@ -20,7 +20,14 @@ const LINEAR_SCAN_MAX = 16
 const RULE_UNITS = 0.5
 
 /** The resources whose names are looked up without regard to case. Sessions are scoped by the names of nodes. */
-export const CASE_INSENSITIVE: ReadonlySet<Resource> = new Set(['service', 'intention', 'node', 'session', 'query'])
+export const CASE_INSENSITIVE: ReadonlySet<Resource> = new Set([
+  'service',
+  'intention',
+  'node',
+  'session',
+  'query',
+  'role',
+])
 
 /** The rules of one resource, indexed by name. */
 class RuleIndex<R extends Rule> {
@@ -50,7 +57,7 @@ class RuleIndex<R extends Rule> {
   #keep(rule: R): void {
     const rules = rule.prefix ? this.prefixes : this.exact
     const other = rules.get(rule.name)
-    if (other === undefined || RANK[rule.level] > RANK[other.level]) rules.set(rule.name, rule)
+    if (other === undefined || overrides(rule, other)) rules.set(rule.name, rule)
   }
 
   seal(): void {
@@ -112,6 +119,12 @@ class RuleIndex<R extends Rule> {
   grantsAll(access: 'read' | 'write', byDefault: boolean): boolean {
     return this.#allRulesGrant[access] && (byDefault || this.prefixes.has(''))
   }
+}
+
+/** Of two rules for the same names. At the same level, the one that allows tokens to live longer. */
+function overrides(one: Rule, other: Rule): boolean {
+  if (one.level !== other.level) return RANK[one.level] > RANK[other.level]
+  return (one.tokenTtlMax ?? Number.POSITIVE_INFINITY) > (other.tokenTtlMax ?? Number.POSITIVE_INFINITY)
 }
 
 /** Of two rules that match one name. */
@@ -209,8 +222,12 @@ export class Permissions<R extends Rule = Rule> {
   /** The deciding rule, if any. */
   rule(resource: Resource, access: Access, segment: string): R | undefined {
     const names = this.#names[resource]
+    // The rule for all ACLs decides for every role, unless it only grants less than is asked for.
+    const acl = resource === 'role' ? this.#names.acl.prefixes.get('') : undefined
+    if (acl !== undefined && (acl.level === 'deny' || grants(acl.level, access))) return acl
     if (access === 'write-prefix') return this.#subtreeRule(names, segment)
     if (access === 'write-any') return some(names, 'write')
+    if (access === 'read-any') return some(names, 'read')
     if (access === 'read-all') return every(names, 'read')
     if (resource === 'intention' && segment === '*') {
       return access === 'read' ? some(names, 'read') : every(names, 'write')
@@ -234,7 +251,12 @@ export class Permissions<R extends Rule = Rule> {
 
   #decide(defaultPolicy: DefaultPolicy): Decisions {
     const granted = (access: 'read' | 'write') =>
-      RESOURCES.filter((resource) => this.#names[resource].grantsAll(access, allowedByDefault(resource, defaultPolicy)))
+      RESOURCES.filter((resource) =>
+        this.#names[resource === 'role' ? 'acl' : resource].grantsAll(
+          access,
+          allowedByDefault(resource, defaultPolicy),
+        ),
+      )
     if (granted('write').length === RESOURCES.length) return { all: true, allowed: () => true }
     // Fast path for list filtering: most tokens that can read one service can read all, which needs no lookup.
     const readable = sharedSet(granted('read'))
@@ -275,12 +297,12 @@ function every<R extends Rule>(names: RuleIndex<R>, access: 'read' | 'write'): R
 export function grants(level: Level, access: Access): boolean {
   if (level === 'write') return true
   if (level === 'deny') return false
-  return access === 'read' || access === 'read-all' || (access === 'list' && level === 'list')
+  return access === 'read' || access === 'read-any' || access === 'read-all' || (access === 'list' && level === 'list')
 }
 
 /** The default policy never grants access to ACLs. */
 export function allowedByDefault(resource: Resource, defaultPolicy: DefaultPolicy): boolean {
-  return defaultPolicy === 'allow' && resource !== 'acl'
+  return defaultPolicy === 'allow' && resource !== 'acl' && resource !== 'role'
 }
 
 export function makeAuthorizer(permissions: Permissions, defaultPolicy: DefaultPolicy, accessor: string): Authorizer {

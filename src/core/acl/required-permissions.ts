@@ -26,6 +26,9 @@ const filters = (...filtered: Permission[]): RequiredPermissions => ({ filtered 
 const INSTANCES = filters('node:read', 'service:read')
 const ACL_WRITE = requires('acl:write')
 const ACL_READ = requires('acl:read')
+/** A `role` rule stands in for the `acl` rule, for that role and its tokens (core/methods/acl/token-reach.ts). */
+const TOKEN_WRITE = requires('acl:write', 'role:write')
+const DELEGATED_READ = requires('acl:read', 'role:read')
 const OPERATOR_WRITE = requires('operator:write')
 const OPERATOR_READ = requires('operator:read')
 /** Redirecting traffic requires read access to the target service. */
@@ -36,21 +39,22 @@ const ENTRY_READ: Permission[] = ['intention:read', 'mesh:read', 'service:read',
 export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'ACL.BootstrapTokens': NO_PERMISSIONS,
   // Reading a token by its secret requires no permission.
-  'ACL.TokenRead': { ...ACL_READ, secrets: ['acl:write'] },
-  'ACL.TokenSet': ACL_WRITE,
+  'ACL.TokenRead': { ...DELEGATED_READ, secrets: ['acl:write'] },
+  'ACL.TokenSet': TOKEN_WRITE,
   'ACL.TokenClone': ACL_WRITE,
-  'ACL.TokenDelete': ACL_WRITE,
-  'ACL.TokenList': { ...ACL_READ, secrets: ['acl:write'] },
+  'ACL.TokenRotate': TOKEN_WRITE,
+  'ACL.TokenDelete': TOKEN_WRITE,
+  'ACL.TokenList': { ...DELEGATED_READ, secrets: ['acl:write'] },
   'ACL.TokenBatchRead': { filtered: ['acl:read'], secrets: ['acl:write'] },
   'ACL.PolicyRead': ACL_READ,
   'ACL.PolicySet': ACL_WRITE,
   'ACL.PolicyDelete': ACL_WRITE,
   'ACL.PolicyList': ACL_READ,
   'ACL.PolicyBatchRead': filters('acl:read'),
-  'ACL.RoleRead': ACL_READ,
+  'ACL.RoleRead': DELEGATED_READ,
   'ACL.RoleSet': ACL_WRITE,
   'ACL.RoleDelete': ACL_WRITE,
-  'ACL.RoleList': ACL_READ,
+  'ACL.RoleList': DELEGATED_READ,
   'ACL.RoleBatchRead': filters('acl:read'),
   'ACL.BindingRuleRead': ACL_READ,
   'ACL.BindingRuleSet': ACL_WRITE,
@@ -60,7 +64,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'ACL.AuthMethodSet': ACL_WRITE,
   'ACL.AuthMethodDelete': ACL_WRITE,
   'ACL.AuthMethodList': ACL_READ,
-  'ACL.CheckAndSet': ACL_WRITE,
+  'ACL.CheckAndSet': TOKEN_WRITE,
   // These only return information about the request's own token.
   'ACL.PolicyResolve': NO_PERMISSIONS,
   'ACL.RoleResolve': NO_PERMISSIONS,

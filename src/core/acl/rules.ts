@@ -4,7 +4,9 @@
  * https://developer.hashicorp.com/consul/docs/security/acl/acl-rules
  */
 
+import { attempt } from '../../base/attempt.ts'
 import { pushAll } from '../../base/data/lists.ts'
+import { parseGoDuration } from '../../base/go/duration.ts'
 import { quoteGo } from '../../base/go/quote.ts'
 import {
   HclBlocks,
@@ -16,8 +18,10 @@ import {
 } from '../../base/hcl/hcl.ts'
 import { SPELLINGS_MAX } from '../../base/limits/table.ts'
 import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
+import type { Nanos } from '../../base/text/units.ts'
+import { TOKEN_TTL_MIN } from '../../model/acl/acl.ts'
 import { NAMED, UNNAMED } from '../../model/acl/rule-words.ts'
-import { type ConsulError, refused } from '../../model/errors.ts'
+import { ConsulError, refused } from '../../model/errors.ts'
 import type { Resource } from './authorizer.ts'
 import { emptyNameDenial, ignoredPart, literalDenial } from './ignored-rules.ts'
 
@@ -31,6 +35,8 @@ export interface Rule {
   prefix: boolean
   name: string
   level: Level
+  /** Only for roles: the longest lifetime of the tokens that the rule lets its holder create. */
+  tokenTtlMax?: Nanos
 }
 
 /**
@@ -46,7 +52,20 @@ export function* parseRulesInSlices(
   slice: SliceCounter,
   onRepeatedKey?: (problem: string) => void,
 ): Slices<Rule[]> {
-  return text === '' ? [] : yield* rulesIn(yield* parseText(text, slice, onRepeatedKey), slice)
+  if (text === '') return []
+  const found = yield* byLowerName(yield* parseText(text, slice, onRepeatedKey), slice)
+  const rules = yield* consulRules(found, slice)
+  try {
+    return rules.concat(yield* namedRules(found, 'role', slice))
+  } catch (error) {
+    // Consul and earlier releases store anything under that word. Then it grants nothing, and the rest still applies.
+    if (error instanceof ConsulError) return rules
+    throw error
+  }
+}
+
+export function hasRoleRules(text: string): boolean {
+  return /role/i.test(text) && attempt(() => parseRules(text))?.some(({ resource }) => resource === 'role') === true
 }
 
 function parseText(
@@ -70,21 +89,25 @@ function parseText(
   return parsing(parse)
 }
 
-function* rulesIn(parsed: HclObject, slice: SliceCounter): Slices<Rule[]> {
-  const found = yield* byLowerName(parsed, slice)
+/** The rules for the resources that Consul has. */
+function* consulRules(found: Fields, slice: SliceCounter): Slices<Rule[]> {
   const rules: Rule[] = []
   for (const resource of UNNAMED) {
     const configured = last(found.get(resource))
     if (configured === undefined || configured === '') continue
     rules.push({ resource, prefix: true, name: '', level: levelOf(configured, resource, undefined) })
   }
-  for (const resource of NAMED) {
-    for (const prefix of [false, true]) {
-      const block = prefix ? `${resource}_prefix` : resource
-      // The spellings of a block name share their list.
-      for (const values of new Set(found.get(block)))
-        for (const value of values) yield* addLabeledRules(rules, { resource, prefix, block }, value, slice)
-    }
+  for (const resource of NAMED) if (resource !== 'role') pushAll(rules, yield* namedRules(found, resource, slice))
+  return rules
+}
+
+function* namedRules(found: Fields, resource: Resource, slice: SliceCounter): Slices<Rule[]> {
+  const rules: Rule[] = []
+  for (const prefix of [false, true]) {
+    const block = prefix ? `${resource}_prefix` : resource
+    // The spellings of a block name share their list.
+    for (const values of new Set(found.get(block)))
+      for (const value of values) yield* addLabeledRules(rules, { resource, prefix, block }, value, slice)
   }
   return rules
 }
@@ -108,7 +131,8 @@ export function* validateNewRules(text: string, allowsByDefault = false): Slices
     throw refused(`Failed to parse ACL rules: ${problem}; remove one of the two`)
   }
   const parsed = yield* parseText(text, slice, refuse, SPELLINGS_MAX)
-  const rules = yield* rulesIn(parsed, slice)
+  const found = yield* byLowerName(parsed, slice)
+  const rules = (yield* consulRules(found, slice)).concat(yield* namedRules(found, 'role', slice))
   const ignored =
     (yield* ignoredPart(parsed, slice)) ??
     literalDenial(rules) ??
@@ -176,7 +200,15 @@ function rulesOfBody({ resource, prefix, block }: Kind, name: string, body: Fiel
   if (intentions !== undefined && intentions !== '') {
     rules.push({ resource: 'intention', prefix, name, level: levelOf(intentions, `${block} intentions`, name) })
   }
+  const ttl = resource === 'role' ? last(body.get('max_token_ttl')) : undefined
+  if (ttl !== undefined && ttl !== '') rules[0]!.tokenTtlMax = ttlOf(ttl, `${block} ${quoteGo(name)}`)
   return rules
+}
+
+function ttlOf(configured: HclValue, rule: string): Nanos {
+  const ttl = typeof configured === 'string' ? parseGoDuration(configured) : undefined
+  if (ttl !== undefined && ttl >= TOKEN_TTL_MIN) return ttl
+  throw refused(`Invalid max_token_ttl in ${rule}: expected a duration of at least 1m, such as "2160h"`)
 }
 
 function levelOf(configured: HclValue, block: string, name: string | undefined): Level {

@@ -177,7 +177,10 @@ const SAMPLES: Samples = {
   'ACL.RoleSet': () => [{ Role: { Name: SECRET } as AclRole }],
   'ACL.BindingRuleSet': () => [{ BindingRule: {} as AclBindingRule }],
   'ACL.AuthMethodSet': () => [{ AuthMethod: { Name: SECRET } as AclAuthMethod }],
-  'ACL.CheckAndSet': () => [{ Method: 'ACL.PolicySet', Index: 0, Policy: { ID: '', Name: 'new' } as AclPolicy }],
+  'ACL.CheckAndSet': () => [
+    { Method: 'ACL.PolicySet', Index: 0, Policy: { ID: '', Name: 'new' } as AclPolicy },
+    { Method: 'ACL.TokenSet', Index: 0, ACLToken: TOKEN },
+  ],
   'KVS.Apply': () => [
     { Op: 'set', DirEnt: entryOf(SECRET) },
     { Op: 'delete-tree', DirEnt: entryOf('') },

@@ -12,6 +12,7 @@ import { list, type Version } from '../../model/fields.ts'
 import { DEFAULT_RANGES, RANGES_KEY } from '../../model/mesh/virtual-ranges.ts'
 import type { Args, Method } from '../../model/rpc.ts'
 import type { TxnOp } from '../../model/txn.ts'
+import { hasRoleRules } from '../acl/rules.ts'
 import { isTemplate, usesConditions } from '../store/catalog/query-template.ts'
 import type { TableName, Tables } from '../store/engine/rows.ts'
 import { EXPIRY_CLOCK_KEY } from '../store/kv/expiry-clock.ts'
@@ -82,6 +83,7 @@ const agentlessUse = () => AGENTLESS_USE
 
 const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | undefined } = {
   'ACL.TokenSet': ({ ACLToken }) => tokenUse(ACLToken),
+  'ACL.TokenRotate': () => ({ feature: 'token-rotation' }),
   'ConfigEntry.Apply': ({ Entry }) => entryUse(Entry),
   'Intention.Apply': ({ Intention }) => latestUse(laterPartsOf(PERMISSIONS, Intention?.Permissions)),
   'PreparedQuery.Apply': ({ Op, Query }) => (Op === 'delete' || !Query ? undefined : queryUse(Query)),
@@ -174,5 +176,7 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'template-conditions': { 'prepared-queries': queryUse },
   'session-creators': {},
   'check-updates': {},
+  'token-rotation': {},
+  'role-rules': { 'acl-policies': ({ Rules }) => (hasRoleRules(Rules) ? { feature: 'role-rules' } : undefined) },
   'acl-cas': {},
 }

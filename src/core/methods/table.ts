@@ -132,8 +132,8 @@ export function sliced<M extends Method>(
 
 export interface Proposal {
   command: Command
-  /** A stored token of which the command is a copy. The write waits for pending changes of it. */
-  copiedToken?: AclToken
+  /** A stored token that the command copies, or whose roles authorize it. The write waits for pending changes of it. */
+  sourceToken?: AclToken
   /** Called as soon as the command is proposed. `outcome` settles once it is applied or has failed. */
   onProposed?(outcome: Promise<unknown>): void
   /**

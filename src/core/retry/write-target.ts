@@ -51,6 +51,7 @@ const PATHS: { readonly [M in Method]?: (args: Args<M>) => string | undefined } 
   'ACL.OIDCCallback': nothing,
   'ACL.TokenClone': nothing,
   'ACL.TokenDelete': ({ TokenID }) => named('', TokenID),
+  'ACL.TokenRotate': ({ TokenID }) => named('', TokenID),
   'ACL.TokenSet': ({ ACLToken }) => named('', ACLToken.AccessorID),
   'Agentless.Deregister': node,
   'Agentless.Maintenance': node,

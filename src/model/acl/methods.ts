@@ -1,6 +1,6 @@
 /** Requests and responses of the ACL RPC methods. The rows are in acl.ts. */
 
-import type { Index } from '../../base/text/units.ts'
+import type { Index, Nanos } from '../../base/text/units.ts'
 import type { DCSpecificRequest } from '../catalog/catalog.ts'
 import type { Infer } from '../fields.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from '../query.ts'
@@ -43,6 +43,20 @@ export interface AclTokenGetRequest extends AclReadRequest {
 export interface AclTokenDeleteRequest extends AclWriteRequest {
   /** The accessor ID. */
   TokenID: string
+}
+
+export interface AclTokenRotateRequest extends AclWriteRequest {
+  /** The accessor ID. */
+  TokenID: string
+  /** How long that token stays valid. */
+  Grace: Nanos
+}
+
+export interface AclTokenRotation {
+  /** The successor. */
+  Token: AclToken
+  /** When the rotated token expires. */
+  GraceEndTime: GoTime
 }
 
 export interface AclTokenListRequest extends AclReadRequest {
@@ -215,6 +229,8 @@ export interface AclMethods {
   'ACL.TokenRead': { args: AclTokenGetRequest; reply: AclTokenResponse }
   'ACL.TokenSet': { args: AclTokenSetRequest; reply: AclToken }
   'ACL.TokenClone': { args: AclTokenSetRequest; reply: AclToken }
+  /** A Proconsul extension. */
+  'ACL.TokenRotate': { args: AclTokenRotateRequest; reply: AclTokenRotation }
   /** Returns the accessor ID. */
   'ACL.TokenDelete': { args: AclTokenDeleteRequest; reply: string }
   'ACL.TokenList': { args: AclTokenListRequest; reply: QueryMeta & { Tokens: AclTokenListed[] | null } }

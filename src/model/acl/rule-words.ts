@@ -10,12 +10,15 @@ import { nearestName } from '../../base/text/nearest.ts'
 /** Resources without names. */
 export const UNNAMED = ['acl', 'keyring', 'mesh', 'operator', 'peering'] as const
 /** Resources whose rules match names. */
-export const NAMED = ['agent', 'event', 'key', 'node', 'query', 'service', 'session'] as const
+export const NAMED = ['agent', 'event', 'key', 'node', 'query', 'role', 'service', 'session'] as const
 
 export const BLOCKS = NAMED.flatMap((resource) => [resource, `${resource}_prefix`])
 export const RULE_WORDS: readonly string[] = [...UNNAMED, ...BLOCKS]
-export const fieldsOf = (block: string): readonly string[] =>
-  block.startsWith('service') ? ['policy', 'intentions'] : ['policy']
+const FURTHER_FIELDS: Record<string, readonly string[]> = { service: ['intentions'], role: ['max_token_ttl'] }
+export const fieldsOf = (block: string): readonly string[] => [
+  'policy',
+  ...(FURTHER_FIELDS[block.replace('_prefix', '')] ?? []),
+]
 /** A generated policy may repeat one mistake thousands of times. */
 const WORDS_MAX = 20
 

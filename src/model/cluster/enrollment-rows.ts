@@ -33,9 +33,21 @@ export const replicationAccessor = (fingerprint: string): string => accessorOf('
 export const nodeTokenDescription = (kind: NodeTokenKind, node: string): string =>
   `${kind === 'dns' ? 'DNS' : 'Agent'} token of the enrolled node ${node}`
 
-export function isNodeDnsToken({ AccessorID, Description }: Pick<AclToken, 'AccessorID' | 'Description'>): boolean {
-  const prefix = nodeTokenDescription('dns', '')
-  return Description.startsWith(prefix) && AccessorID === nodeTokenAccessor('dns', Description.slice(prefix.length))
+export const REPLICATION_TOKEN_DESCRIPTION = 'Replication token of enrolled servers'
+
+type Described = Pick<AclToken, 'AccessorID' | 'Description'>
+
+function isNodeToken(kind: NodeTokenKind, { AccessorID, Description }: Described): boolean {
+  const prefix = nodeTokenDescription(kind, '')
+  return Description.startsWith(prefix) && AccessorID === nodeTokenAccessor(kind, Description.slice(prefix.length))
+}
+
+export const isNodeDnsToken = (token: Described): boolean => isNodeToken('dns', token)
+
+/** Whether enrollment has made the token, for agents that find it by themselves. */
+export function isEnrollmentToken(token: Described): boolean {
+  const isGlobal = token.AccessorID === SHARED_DNS_ACCESSOR || token.Description === REPLICATION_TOKEN_DESCRIPTION
+  return isGlobal || NODE_TOKEN_KINDS.some((kind) => isNodeToken(kind, token))
 }
 
 function accessorOf(kind: string, name: string): string {

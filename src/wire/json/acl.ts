@@ -18,6 +18,7 @@ const alwaysString = always(string)
 export const aclTokenJson = jsonOf(aclToken)
 /** Older clients read the secret from `ID`. */
 export const aclBootstrapJson = jsonOf(struct('aclBootstrapResponse', { ID: alwaysString, ...aclToken.fields }))
+export const aclRotationJson = jsonOf(struct('ACLTokenRotation', { ...aclToken.fields, GraceEndTime: always(time) }))
 export const aclExpandedTokenJson = jsonOf(
   struct('ACLTokenExpanded', {
     ...aclToken.fields,

@@ -79,6 +79,10 @@ export const ACL_METHOD_CODECS: Codecs = {
   },
   'ACL.TokenSet': { args: tokenSet, reply: aclToken },
   'ACL.TokenClone': { args: tokenSet, reply: aclToken },
+  'ACL.TokenRotate': {
+    args: struct({ ...WRITE_FIELDS, TokenID: text, Grace: int }),
+    reply: struct({ Token: aclToken, GraceEndTime: time }),
+  },
   'ACL.TokenDelete': { args: struct({ ...WRITE_FIELDS, TokenID: text }), reply: text },
   'ACL.TokenList': {
     args: struct({

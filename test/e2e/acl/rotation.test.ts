@@ -1,8 +1,10 @@
-/** An application moves to a new token, and the old one is deleted, under continuous DNS lookups. */
+/** An application moves to a new token, and the old one ends, under continuous DNS lookups. */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
+import { readdirSync, readFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout } from 'node:timers/promises'
 import { queryDns } from '../../support/dns-client.ts'
@@ -10,7 +12,9 @@ import { MANAGEMENT, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../su
 
 const LOOKUP_PAUSE_MS = 10
 
-test('health follows the checks after a rotation, an election and a crash of the agent', async (t) => {
+type Token = { AccessorID: string; SecretID: string }
+
+test('health follows the checks, and a lock stays held, after a rotation, an election and a crash of the agent', async (t) => {
   const cluster = secured()
   t.after(() => cluster.stop())
   let httpStatus = 200
@@ -26,15 +30,19 @@ test('health follows the checks after a rotation, an election and a crash of the
   }
   const server = servers[0]!
   await cluster.until('ACLs', async () => (await server.request('GET', '/v1/acl/token/self')).status === 200)
-  const newToken = (body: object) => server.must<{ AccessorID: string; SecretID: string }>('PUT', '/v1/acl/token', body)
+  const newToken = (body: object) => server.must<Token>('PUT', '/v1/acl/token', body)
   const ofAgent = await newToken({ NodeIdentities: [{ NodeName: 'client', Datacenter: 'dc1' }] })
   const options = { ...common, name: 'client', lan: servers, acl: { tokens: { agent: ofAgent.SecretID } } }
   let client = await cluster.start(options)
   const synced = () => cluster.until('a sync', async () => client.agent.output().includes('Synced node info'))
   await synced()
 
-  const ofWeb = { ServiceIdentities: [{ ServiceName: 'web' }] }
-  const [old, successor] = [await newToken(ofWeb), await newToken(ofWeb)]
+  const Rules = 'session_prefix "" { policy = "write" } key "leader" { policy = "write" }'
+  await server.must('PUT', '/v1/acl/policy', { Name: 'locks', Rules })
+  const old = await newToken({ ServiceIdentities: [{ ServiceName: 'web' }], Policies: [{ Name: 'locks' }] })
+  let successor: Token
+  const session = await client.must<{ ID: string }>('PUT', '/v1/session/create', { TTL: '10m' }, old.SecretID)
+  assert.equal(await client.must('PUT', `/v1/kv/leader?acquire=${session.ID}`, 'web', old.SecretID), true)
   const HTTP = `http://127.0.0.1:${(application.address() as AddressInfo).port}`
   const Checks = [
     { CheckID: 'beat', TTL: '10m', Status: 'passing' },
@@ -68,7 +76,11 @@ test('health follows the checks after a rotation, an election and a crash of the
   }
   const lookups = lookUp()
   try {
-    await server.must('DELETE', `/v1/acl/token/${old.AccessorID}`)
+    successor = await server.must('PUT', `/v1/acl/token/rotate/${old.AccessorID}?grace=300ms`)
+    await cluster.until(
+      'the end of the grace',
+      async () => (await client.request('PUT', '/v1/agent/check/pass/beat', undefined, old.SecretID)).status === 403,
+    )
     await failAndRecover()
 
     const leader = () => server.must<string>('GET', '/v1/status/leader')
@@ -87,6 +99,58 @@ test('health follows the checks after a rotation, an election and a crash of the
   }
   assert.deepEqual(answers, expected)
 
+  await client.must('PUT', `/v1/session/renew/${session.ID}`, undefined, successor.SecretID)
+  const [lock] = await client.must<{ Session: string; LockIndex: number }[]>(
+    'GET',
+    '/v1/kv/leader',
+    undefined,
+    successor.SecretID,
+  )
+  assert.deepEqual([lock!.Session, lock!.LockIndex], [session.ID, 1])
+  await client.must('PUT', `/v1/session/destroy/${session.ID}`, undefined, successor.SecretID)
   await client.must('PUT', '/v1/agent/service/deregister/web', undefined, successor.SecretID)
   assert.deepEqual(await server.must('GET', '/v1/catalog/service/web?consistent'), [])
+})
+
+test('an instance whose heartbeats have moved to the successor returns after its agent has left', async (t) => {
+  const cluster = secured()
+  t.after(() => cluster.stop())
+  const common = { kind: 'ours', settings: PATIENT_GOSSIP } as const
+  const server = await cluster.start({ ...common, name: 'server', server: true })
+  await cluster.until('ACLs', async () => (await server.request('GET', '/v1/acl/token/self')).status === 200)
+  const options = { ...common, name: 'client', lan: [server], grpc: true }
+  let client = await cluster.start(options)
+  await cluster.until('a sync', async () => client.agent.output().includes('Synced node info'))
+  const inCatalog = async () =>
+    Object.keys(await server.must('GET', '/v1/catalog/services'))
+      .sort()
+      .join()
+
+  for (const Name of ['moved', 'other']) {
+    const old = await server.must<Token>('PUT', '/v1/acl/token', { ServiceIdentities: [{ ServiceName: Name }] })
+    const Checks = [{ CheckID: Name, TTL: '10m' }]
+    const sidecar = Name === 'moved' && { Connect: { SidecarService: {} } }
+    await client.must('PUT', '/v1/agent/service/register', { Name, Port: 80, Checks, ...sidecar }, old.SecretID)
+    const successor = await client.must<Token>('PUT', `/v1/acl/token/rotate/${old.AccessorID}?grace=1h`)
+    // An operator's token is not the successor, and must not stay on the agent's disk.
+    const token = Name === 'moved' ? successor.SecretID : MANAGEMENT
+    const files = () =>
+      readdirSync(join(cluster.folder, 'client-ours'), { recursive: true, withFileTypes: true })
+        .filter((entry) => entry.isFile() && /services|checks/.test(entry.parentPath))
+        .map((entry) => readFileSync(join(entry.parentPath, entry.name), 'utf8'))
+        .join()
+    await cluster.until('the stored token', async () => {
+      await client.must('PUT', `/v1/agent/check/pass/${Name}`, undefined, token)
+      return files().includes(Name === 'moved' ? successor.SecretID : old.SecretID)
+    })
+    await server.must('DELETE', `/v1/acl/token/${old.AccessorID}`)
+  }
+  await cluster.until('the instances', async () => (await inCatalog()) === 'consul,moved,moved-sidecar-proxy,other')
+
+  await client.agent.kill('SIGTERM')
+  await cluster.until('the leave', async () => (await inCatalog()) === 'consul')
+  client = await cluster.start({ ...options, after: client })
+  await cluster.until('the return', async () => (await inCatalog()) === 'consul,moved,moved-sidecar-proxy')
+  await cluster.until('the denial', async () => /blocked by ACLs.*other/.test(client.agent.output()))
+  assert.equal(await inCatalog(), 'consul,moved,moved-sidecar-proxy')
 })

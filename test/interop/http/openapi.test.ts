@@ -208,7 +208,7 @@ const NOT_COVERED = [
   ...['GET /v1/operator/features', 'GET /v1/operator/feature/{gate}', 'PUT /v1/operator/feature/{gate}'],
   ...['GET /v1/imported-services', 'GET /v1/internal/rpc/methods'],
   ...['PUT /v1/catalog/renew/{check}', 'GET /v1/catalog/monitors', 'GET /v1/operator/agentless'],
-  ...['GET /v1/acl/denials', 'GET /v1/agent/denials'],
+  ...['GET /v1/acl/denials', 'GET /v1/agent/denials', 'PUT /v1/acl/token/rotate/{accessor}'],
   ...['GET /v1/operator/top', 'GET /v1/agent/top', 'GET /v1/agent/diagnostics', 'GET /v1/agent/dns/explain'],
   'GET /v1/agent/conditional-tags',
   ...['GET /v1/internal/ui/health-history', 'GET /v1/agent/restart', 'PUT /v1/agent/restart'],

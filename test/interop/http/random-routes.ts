@@ -43,6 +43,7 @@ export const NOT_COVERED: Record<string, string> = {
   'PUT /v1/catalog/renew/': "is Proconsul's own",
   'GET /v1/agent/restart': "is Proconsul's own",
   'PUT /v1/agent/restart': "is Proconsul's own",
+  'PUT /v1/acl/token/rotate/': "is Proconsul's own",
   'GET /v1/acl/denials': "is Proconsul's own",
   'GET /v1/agent/denials': "is Proconsul's own",
   'GET /v1/agent/diagnostics': "is Proconsul's own",

@@ -110,6 +110,7 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   ...byId('/v1/acl/policy/', (i) => i.id('policies'), { Name: 'other', Rules: 'acl = "write"' }),
   ...byId('/v1/acl/role/', (i) => i.id('roles'), { Name: 'other' }),
   ...byId('/v1/acl/token/', () => OTHER_ACCESSOR, { Description: 'changed' }),
+  'PUT /v1/acl/token/rotate/': () => ({ rest: OTHER_ACCESSOR, query: { grace: '1h' } }),
   ...byId('/v1/acl/binding-rule/', () => fixedUuid(3), { AuthMethod: 'other' }),
   ...byId('/v1/acl/auth-method/', () => 'other', { Type: 'jwt' }),
   ...each((i) => ({ rest: i.recased('other') }), 'GET /v1/acl/policy/name/', 'GET /v1/acl/role/name/'),

@@ -56,6 +56,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'ACL.TokenRead': (i) => ({ TokenID: OTHER_ACCESSOR, TokenIDType: 'accessor', Expanded: i.chance(0.5) }),
   'ACL.TokenSet': token,
   'ACL.TokenClone': token,
+  'ACL.TokenRotate': () => ({ TokenID: OTHER_ACCESSOR, Grace: 0 }),
   'ACL.TokenDelete': () => ({ TokenID: OTHER_ACCESSOR }),
   'ACL.TokenList': () => ({ IncludeGlobal: true, IncludeLocal: true }),
   'ACL.TokenBatchRead': () => ({ AccessorIDs: [OTHER_ACCESSOR] }),

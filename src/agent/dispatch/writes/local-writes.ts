@@ -189,7 +189,7 @@ export class LocalWrites {
     const conflict =
       pendingWrites?.conflict(proposal.command) ??
       pendingWrites?.tokenConflict(tokenOfAuthorizer(authorizer)) ??
-      pendingWrites?.tokenConflict(proposal.copiedToken)
+      pendingWrites?.tokenConflict(proposal.sourceToken)
     if (conflict !== undefined) return write.endTurn ? this.#contend(write, conflict) : this.#takeTurn(write)
     write.endTurn?.()
     write.endTurn = undefined

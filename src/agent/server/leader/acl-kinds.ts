@@ -15,7 +15,8 @@ import type { Host } from '../../../host/host.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
 import { type GrantHolder, grantKeys, IDENTITY_KINDS, type IdentityKind } from '../../../model/acl/grant-kinds.ts'
 import type { Command } from '../../../model/command.ts'
-import type { QueryOptions } from '../../../model/query.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
 import type { Caller, CancelSignal } from '../../../model/rpc.ts'
 import type { GoTime } from '../../../model/time.ts'
 import type { AgentTokens } from '../../acl/tokens.ts'
@@ -111,7 +112,7 @@ export function aclKinds({ config, host, caller, tokens }: AclKindsDeps, enabled
     plural: 'roles',
     index: 'ReplicatedRoleIndex',
     async list(options, signal) {
-      const { Index, Roles } = await caller.call('ACL.RoleList', { ...baseRequest(), ...options }, { signal })
+      const { Index, Roles } = whole(await caller.call('ACL.RoleList', { ...baseRequest(), ...options }, { signal }))
       return { Index, rows: (Roles ?? []).map(listedRole) }
     },
     *listLocal(txn) {
@@ -134,7 +135,7 @@ export function aclKinds({ config, host, caller, tokens }: AclKindsDeps, enabled
     index: 'ReplicatedTokenIndex',
     async list(options, signal) {
       const wanted = { ...baseRequest(), ...options, IncludeLocal: false, IncludeGlobal: true }
-      const { Index, Tokens } = await caller.call('ACL.TokenList', wanted, { signal })
+      const { Index, Tokens } = whole(await caller.call('ACL.TokenList', wanted, { signal }))
       return { Index, rows: (Tokens ?? []).map(listedToken) }
     },
     *listLocal(txn) {
@@ -158,6 +159,13 @@ export function aclKinds({ config, host, caller, tokens }: AclKindsDeps, enabled
   }
 
   return { policies, roles, globalTokens }
+}
+
+/** A token with only `role` rules gets a part of the list, and the rest would be deleted here. */
+function whole<List extends QueryMeta>(list: List): List {
+  if (list.ResultsFilteredByACLs)
+    throw new ConsulError('permission-denied', 'Permission denied: the replication token lacks acl:read')
+  return list
 }
 
 function listedPolicy({ ID, Hash, ModifyIndex }: Pick<AclPolicy, 'ID' | 'Hash' | 'ModifyIndex'>): Listed {

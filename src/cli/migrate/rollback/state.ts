@@ -25,6 +25,7 @@ export const ROW_NAMES: { readonly [T in TableName]: ((row: Tables[T]) => string
   checks: ({ Node, CheckID }) => `${CheckID} on ${Node}`,
   'config-entries': entryName,
   'acl-tokens': ({ AccessorID }) => `token ${AccessorID}`,
+  'acl-policies': ({ Name }) => `policy ${Name}`,
   'acl-roles': ({ Name }) => `role ${Name}`,
   'acl-binding-rules': ({ ID }) => `binding rule ${ID}`,
   'acl-auth-methods': ({ Name }) => `auth method ${Name}`,
@@ -55,7 +56,6 @@ export const ROW_NAMES: { readonly [T in TableName]: ((row: Tables[T]) => string
   'ca-roots': null,
   'ca-provider-state': null,
   'ca-config': null,
-  'acl-policies': null,
   'unknown-records': null,
   'read-indexes': null,
 }

@@ -46,6 +46,8 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'template-conditions': { stored: 'this Consul may be unable to load them, so delete them' },
   'session-creators': { notStored: 'Consul drops the field, and the sessions keep working' },
   'check-updates': NEGOTIATED,
+  'token-rotation': { notStored: "Consul drops the successor's ID, and ends a rotated token on time" },
+  'role-rules': { stored: 'Consul ignores them, so only a token with acl:write can then manage the tokens of teams' },
   'acl-cas': IN_REQUESTS,
 }
 

@@ -5,9 +5,11 @@ import { aclCasMethods } from './cas.ts'
 import { aclLoginMethods } from './login.ts'
 import { aclPolicyMethods, aclRoleMethods } from './policy.ts'
 import { aclTokenMethods } from './token.ts'
+import { aclRotationMethods } from './token-rotation.ts'
 
 export const aclMethods = {
   ...aclTokenMethods,
+  ...aclRotationMethods,
   ...aclPolicyMethods,
   ...aclRoleMethods,
   ...aclLoginMethods,

@@ -9,7 +9,7 @@ import type { Index } from '../../../base/text/units.ts'
 import { ACL_CAS_RESULTS, type AclCasMethod, type AclCasRequest } from '../../../model/acl/cas.ts'
 import { ConsulError, ERRORS } from '../../../model/errors.ts'
 import type { Args } from '../../../model/rpc.ts'
-import { tokenByAccessor } from '../../store/acl/acl.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { fold } from '../../store/engine/tables.ts'
 import { refused, requirePermission } from '../errors.ts'
@@ -17,6 +17,7 @@ import type { MethodTable, Write } from '../table.ts'
 import { aclLoginMethods } from './login.ts'
 import { aclPolicyMethods, aclRoleMethods } from './policy.ts'
 import { aclTokenMethods } from './token.ts'
+import { reachableToken, requireTokenAccess } from './token-reach.ts'
 
 const WRITES = { ...aclTokenMethods, ...aclPolicyMethods, ...aclRoleMethods, ...aclLoginMethods }
 
@@ -32,13 +33,13 @@ export const aclCasMethods = {
     kind: 'write',
     errorPrefix: 'Failed to apply conditional ACL write: ',
     async before(state, args, authorizer, env) {
-      requirePermission(authorizer, 'acl', 'write', '')
+      requireAccess(args, authorizer)
       await writeOf(args).before?.(state, args as Args<AclCasMethod>, authorizer, env)
     },
     propose(txn, args, authorizer, env, checked) {
-      requirePermission(authorizer, 'acl', 'write', '')
+      requireAccess(args, authorizer)
       const write = writeOf(args)
-      const { noun, row, isReplicated } = targetOf(txn, args)
+      const { noun, row, isReplicated } = targetOf(txn, args, authorizer)
       if (isReplicated && (env.tokens ?? 'all') !== 'all') {
         throw refused(
           `cas needs the primary datacenter: this ${noun} is written there, and its ModifyIndex differs between datacenters. Read and write it with ?dc=PRIMARY`,
@@ -50,8 +51,8 @@ export const aclCasMethods = {
       }
       const proposal = write.propose(txn, args as Args<AclCasMethod>, authorizer, env, checked)
       if (!('command' in proposal)) return { response: {} }
-      const { command, check } = proposal
-      return check === undefined ? { command } : { command, check }
+      const { done: _, ...withoutReply } = proposal
+      return withoutReply
     },
     reply(result, command, index, authorizer, state, args) {
       const field = ACL_CAS_RESULTS[args.Method]
@@ -61,6 +62,12 @@ export const aclCasMethods = {
   },
 } satisfies Partial<MethodTable>
 
+/** The write itself checks the rest. */
+function requireAccess({ Method }: AclCasRequest, authorizer: Authorizer): void {
+  if (Method === 'ACL.TokenSet' || Method === 'ACL.TokenDelete') requireTokenAccess(authorizer, 'write')
+  else requirePermission(authorizer, 'acl', 'write', '')
+}
+
 /** @throws ConsulError refused unless the request names a write, and carries the object that it needs */
 function writeOf(args: AclCasRequest): Write<AclCasMethod> {
   if (!Object.hasOwn(ACL_CAS_RESULTS, args.Method)) throw refused('Invalid conditional ACL write: unknown method')
@@ -69,9 +76,9 @@ function writeOf(args: AclCasRequest): Write<AclCasMethod> {
   return WRITES[args.Method] as Write<AclCasMethod>
 }
 
-function targetOf(txn: ReadTxn, args: AclCasRequest): Target {
+function targetOf(txn: ReadTxn, args: AclCasRequest, authorizer: Authorizer): Target {
   const token = (id: string, isLocal = false): Target => {
-    const row = tokenByAccessor(txn, id)
+    const row = reachableToken(txn, authorizer, 'write', id)
     return { noun: 'token', row, isReplicated: !(row?.Local ?? isLocal) }
   }
   const policy = (id: string) => ({ noun: 'policy', row: txn.get('acl-policies', fold(id)), isReplicated: true })

@@ -7,6 +7,7 @@ import { formatGoDuration } from '../../../base/go/duration.ts'
 import { quoteGo } from '../../../base/go/quote.ts'
 import { uuidError } from '../../../base/uuid.ts'
 import type { AclAuthMethod, AclBindingRule } from '../../../model/acl/acl.ts'
+import { TOKEN_TTL_MIN } from '../../../model/acl/acl.ts'
 import { providerConfigError } from '../../../model/request-limits.ts'
 import { bindingRuleError } from '../../login/bindings.ts'
 import { configOf } from '../../login/config.ts'
@@ -17,7 +18,7 @@ import { fold } from '../../store/engine/tables.ts'
 import { refused, requirePermission } from '../errors.ts'
 import type { Env, MethodTable } from '../table.ts'
 import { vetId } from './ids.ts'
-import { notFound, TOKEN_TTL_MIN, writtenToken } from './token.ts'
+import { notFound, writtenToken } from './token.ts'
 
 const METHOD_NAME = /^[A-Za-z0-9_-]{1,128}$/
 const METHOD_TYPES: readonly string[] = ['aws-iam', 'jwt', 'kubernetes', 'oidc']

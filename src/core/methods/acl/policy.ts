@@ -6,6 +6,8 @@ import { uuidError } from '../../../base/uuid.ts'
 import type { AclPolicy, AclRole } from '../../../model/acl/acl.ts'
 import { policyHash, roleHash } from '../../../model/acl/hash.ts'
 import { BUILTIN_POLICIES } from '../../../model/acl/policies.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import { untracked } from '../../acl/denial-tracker.ts'
 import { POLICY_NAME, ROLE_NAME } from '../../acl/names.ts'
 import { parseRulesInSlices, repeatedKeyWarning, validateNewRules } from '../../acl/rules.ts'
 import { withNormalizedTemplates } from '../../acl/templated.ts'
@@ -18,6 +20,7 @@ import type { Checked, Env, MethodTable } from '../table.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './grants.ts'
 import { vetId } from './ids.ts'
 import { notFound } from './token.ts'
+import { hasAclAccess, requireTokenAccess } from './token-reach.ts'
 
 const POLICY_NAME_MAX = 128
 
@@ -98,14 +101,21 @@ function withCurrentLinks(txn: ReadTxn, roles: readonly AclRole[]): { Index: num
   return { Index, Roles: roles.map((each) => roleWithCurrentLinks(txn, each)) }
 }
 
+function visibleRoles(authorizer: Authorizer, roles: AclRole[]): AclRole[] {
+  return hasAclAccess(authorizer, 'read') ? roles : roles.filter(({ Name }) => authorizer.allowed('role', 'read', Name))
+}
+
 export const aclRoleMethods = {
   'ACL.RoleRead': {
     kind: 'read',
     run(txn, { RoleID = '', RoleName = '' }, authorizer) {
-      requirePermission(authorizer, 'acl', 'read', '')
+      requireTokenAccess(authorizer, 'read')
       if (RoleID !== '') vetId('role', RoleID)
       const row = RoleID === '' ? roleByName(txn, RoleName) : role(txn, RoleID)
-      const { Index, Roles } = withCurrentLinks(txn, row === undefined ? [] : [row])
+      const { Index, Roles } = withCurrentLinks(
+        txn,
+        row === undefined ? [] : visibleRoles(untracked(authorizer), [row]),
+      )
       return { Index, Role: Roles[0] ?? null }
     },
   },
@@ -151,11 +161,12 @@ export const aclRoleMethods = {
   'ACL.RoleList': {
     kind: 'read',
     run(txn, { Policy = '' }, authorizer) {
-      requirePermission(authorizer, 'acl', 'read', '')
+      requireTokenAccess(authorizer, 'read')
       const has = ({ Policies }: AclRole) => Policies?.some(({ ID }) => fold(ID) === fold(Policy)) === true
       if (Policy !== '') vetId('role', Policy)
-      const found = Policy === '' ? [...txn.by('acl-roles-by-name', '')] : [...txn.prefix('acl-roles', '')].filter(has)
-      return withCurrentLinks(txn, found)
+      const all = Policy === '' ? txn.by('acl-roles-by-name', '') : txn.prefix('acl-roles', '')
+      const visible = visibleRoles(authorizer, [...all])
+      return withCurrentLinks(txn, Policy === '' ? visible : visible.filter(has))
     },
   },
 

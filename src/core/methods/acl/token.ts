@@ -6,9 +6,15 @@
 import { formatGoDuration } from '../../../base/go/duration.ts'
 import { quoteGo } from '../../../base/go/quote.ts'
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
-import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos, type WallMs } from '../../../base/text/units.ts'
+import { NANOS_PER_MS, type WallMs } from '../../../base/text/units.ts'
 import { uuidError } from '../../../base/uuid.ts'
-import { type AclPolicy, type AclToken, ANONYMOUS_TOKEN_ID, ROOT_SECRETS } from '../../../model/acl/acl.ts'
+import {
+  type AclPolicy,
+  type AclToken,
+  ANONYMOUS_TOKEN_ID,
+  ROOT_SECRETS,
+  TOKEN_TTL_MIN,
+} from '../../../model/acl/acl.ts'
 import { policyHash, tokenHash } from '../../../model/acl/hash.ts'
 import type { AclTokenListed, AclTokenListRequest, ExpandedToken } from '../../../model/acl/methods.ts'
 import { variableOf } from '../../../model/acl/templates.ts'
@@ -16,7 +22,6 @@ import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { type GoTime, msOf, timeOf } from '../../../model/time.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
-import { untracked } from '../../acl/denial-tracker.ts'
 import { collectPolicies } from '../../acl/grants.ts'
 import { withNormalizedTemplates } from '../../acl/templated.ts'
 import { tokenByAccessor } from '../../store/acl/acl.ts'
@@ -29,12 +34,12 @@ import { tokenUse } from '../feature-uses.ts'
 import { type Env, type MethodTable, type Proposal, type Read, sliced } from '../table.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './grants.ts'
 import { vetId } from './ids.ts'
+import { delegatedToken, hasAclAccess, mayReadToken, reachableToken, requireTokenAccess } from './token-reach.ts'
 
 /** Prefix of the IDs reserved for Consul's built-in tokens. */
 const RESERVED = '00000000-0000-0000-0000-0000000000'
 /** The work of hashing a synthetic policy. */
 const HASH_UNITS = 32
-export const TOKEN_TTL_MIN: Nanos = 60 * NANOS_PER_SECOND
 /** Replaces the secret for callers that have `acl:read` but not `acl:write`. */
 export const HIDDEN = '<hidden>'
 
@@ -46,7 +51,9 @@ export const aclTokenMethods = {
     kind: 'write',
     errorPrefix: 'Failed to apply token write request: ',
     propose(txn, { ACLToken, Create }, authorizer, env) {
-      requirePermission(authorizer, 'acl', 'write', '')
+      requireTokenAccess(authorizer, 'write')
+      if (!hasAclAccess(authorizer, 'write'))
+        return tokenWrite(completedToken(txn, delegatedToken(txn, authorizer, ACLToken, env.now), env))
       const isNew = ACLToken.AccessorID === '' || Create === true
       if (isNew && ACLToken.AuthMethod !== '') throw refused('AuthMethod field is disallowed outside of login')
       const token = isNew ? completedToken(txn, ACLToken, env) : changedToken(txn, ACLToken, env)
@@ -65,10 +72,12 @@ export const aclTokenMethods = {
       if (token === undefined) throw notFound('token does not exist')
       if (isExpired(token, env.now)) throw notFound('token is expired')
       if (token.AuthMethod !== '') throw refused('Cannot clone a token created from an auth method')
+      // The clone would end with the grace period.
+      if (token.SuccessorID) throw refused(`Cannot clone a rotated token: clone its successor ${token.SuccessorID}`)
       requireFeature(env, tokenUse(token), authorizer)
       const Description = requested.Description === '' ? token.Description : requested.Description
       const clone = { ...token, AccessorID: '', SecretID: '', Description, Hash: null, Type: '', Rules: '' }
-      return { ...tokenWrite(completedToken(txn, clone, env)), copiedToken: token }
+      return { ...tokenWrite(completedToken(txn, clone, env)), sourceToken: token }
     },
     reply: (_result, command, _index, _authorizer, state) => writtenToken(state, command),
   },
@@ -77,15 +86,16 @@ export const aclTokenMethods = {
     kind: 'write',
     errorPrefix: 'Failed to apply token delete request: ',
     propose(txn, { TokenID, Token }, authorizer) {
-      requirePermission(authorizer, 'acl', 'write', '')
+      requireTokenAccess(authorizer, 'write')
       if (uuidError(TokenID) !== undefined) throw refused('Accessor ID is missing or an invalid UUID')
       if (TokenID === ANONYMOUS_TOKEN_ID) throw refused('Delete operation not permitted on the anonymous token')
-      const token = tokenByAccessor(txn, TokenID)
+      const token = reachableToken(txn, authorizer, 'write', TokenID)
       if (token === undefined) throw notFound('token does not exist')
       if (Token === token.SecretID) {
         throw refused("Deletion of the request's authorization token is not permitted")
       }
-      return { command: { type: 'ACLTokenDelete', body: { TokenIDs: [token.AccessorID] } }, done: token.AccessorID }
+      const command: Command = { type: 'ACLTokenDelete', body: { TokenIDs: [token.AccessorID] } }
+      return { command, done: token.AccessorID, ...(!hasAclAccess(authorizer, 'write') && { sourceToken: token }) }
     },
     reply: () => '',
   },
@@ -125,15 +135,17 @@ export function tokenReadMethods(server: TokenReadContext) {
 
 function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
   return sliced(function* (txn, args, authorizer) {
-    requirePermission(authorizer, 'acl', 'read', '')
-    const showSecrets = untracked(authorizer).allowed('acl', 'write', '')
+    requireTokenAccess(authorizer, 'read')
+    const showSecrets = hasAclAccess(authorizer, 'write')
+    const seesAll = hasAclAccess(authorizer, 'read')
     const matches = filterOf(args)
     const date = now()
-    let Index = txn.tableIndex('acl-tokens')
+    let Index = Math.max(txn.tableIndex('acl-tokens'), seesAll ? 0 : reachIndex(txn))
     const Tokens: AclTokenListed[] = []
     const slice = new SliceCounter()
     for (const token of txn.prefix('acl-tokens', '')) {
-      if (matches(token) && !isExpired(token, date)) {
+      // Reach comes first, since the report of hidden rows must not depend on the filter.
+      if ((seesAll || mayReadToken(txn, authorizer, token)) && matches(token) && !isExpired(token, date)) {
         Tokens.push(tokenListEntry(tokenWithCurrentLinks(txn, token), showSecrets))
         Index = Math.max(Index, linksIndex(txn, [token]))
       }
@@ -143,15 +155,18 @@ function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
   })
 }
 
+/** Renaming or deleting a role or a policy can change which tokens a delegate reaches. */
+const reachIndex = (txn: ReadTxn) => Math.max(txn.tableIndex('acl-roles'), txn.tableIndex('acl-policies'))
+
 /** Reading a token by its secret requires no permission. */
 function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
   return sliced(function* (txn, { TokenID, TokenIDType, Expanded }, authorizer) {
     const byAccessor = TokenIDType === 'accessor'
     if (byAccessor) {
-      requirePermission(authorizer, 'acl', 'read', '')
+      requireTokenAccess(authorizer, 'read')
       vetId('token', TokenID)
     }
-    const found = byAccessor ? tokenByAccessor(txn, TokenID) : tokenBySecret(txn, TokenID)
+    const found = byAccessor ? reachableToken(txn, authorizer, 'read', TokenID) : tokenBySecret(txn, TokenID)
     if (found === undefined) throw notFound('token does not exist')
     if (isExpired(found, server.now())) throw notFound('token has expired')
     const shown = tokenWithCurrentLinks(txn, found)
@@ -210,12 +225,13 @@ export function isExpired({ ExpirationTime }: AclToken, now: number): boolean {
 }
 
 export function visibleToken(token: AclToken, authorizer: Authorizer): AclToken {
-  return untracked(authorizer).allowed('acl', 'write', '') ? token : { ...token, SecretID: HIDDEN }
+  return hasAclAccess(authorizer, 'write') ? token : { ...token, SecretID: HIDDEN }
 }
 
-function tokenWrite(token: AclToken): Proposal {
+export function tokenWrite(...tokens: AclToken[]): Proposal {
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
-  return { command: { type: 'ACLTokenSet', body: { ...options, Tokens: [{ ...token, Hash: tokenHash(token) }] } } }
+  const Tokens = tokens.map((token) => ({ ...token, Hash: tokenHash(token) }))
+  return { command: { type: 'ACLTokenSet', body: { ...options, Tokens } } }
 }
 
 /** Reads back the token that an applied command has written. */
@@ -248,7 +264,7 @@ export function completedToken(txn: ReadTxn, requested: AclToken, env: Env): Acl
   const { now } = env
   const ExpirationTime = expiration(requested, now)
   return normalizeToken(txn, {
-    ...requested,
+    ...withSuccessor(requested, undefined),
     AccessorID,
     SecretID,
     CreateTime: timeOf(now),
@@ -280,7 +296,13 @@ function changedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
     throw refused(`Cannot change expiration time of ${AccessorID}`)
   }
   const { SecretID, AuthMethod, ExpirationTime, CreateTime } = before
-  return normalizeToken(txn, { ...requested, SecretID, AuthMethod, ExpirationTime, CreateTime })
+  const changed = { ...requested, SecretID, AuthMethod, ExpirationTime, CreateTime }
+  return normalizeToken(txn, withSuccessor(changed, before.SuccessorID))
+}
+
+/** Only a rotation sets the field, whatever a request says. */
+function withSuccessor({ SuccessorID: _, ...token }: AclToken, SuccessorID: string | undefined): AclToken {
+  return SuccessorID ? { ...token, SuccessorID } : token
 }
 
 function normalizeToken(txn: ReadTxn, token: AclToken): AclToken {

@@ -267,11 +267,11 @@ function queriesAndTokens(ids: Ids): Requests {
     'PreparedQuery.List': { named: user, all: {} },
     'PreparedQuery.Explain': { all: { QueryIDOrName: 'lookup', ...user } },
     'PreparedQuery.Execute': { all: { QueryIDOrName: ids.openQuery } },
-    'ACL.TokenRead': { all: { TokenID: ids.token, TokenIDType: 'accessor' } },
+    'ACL.TokenRead': { all: { TokenID: ids.token, TokenIDType: 'accessor', lacking: ['role:read-any'] } },
     'ACL.TokenBatchRead': { all: { AccessorIDs: [ids.token] } },
     'ACL.PolicyBatchRead': { all: { PolicyIDs: [ids.policy] } },
     'ACL.RoleBatchRead': { all: { RoleIDs: [ids.role] } },
-    'ACL.TokenList': { all: { IncludeGlobal: true, IncludeLocal: true } },
+    'ACL.TokenList': { all: { IncludeGlobal: true, IncludeLocal: true, lacking: ['role:read-any'] } },
   }
 }
 

@@ -9,6 +9,7 @@ import { serverDenials } from './denials.ts'
 import { LEGACY_RULE_ENDPOINTS, LEGACY_TOKEN_ENDPOINTS } from './legacy-routes.ts'
 import * as logins from './login.ts'
 import { AUTH_METHOD_ENDPOINTS, LOGIN_ENDPOINTS } from './login-routes.ts'
+import { rotateToken } from './rotate.ts'
 import * as templated from './templated.ts'
 
 const ACL_READ = requires('acl:read')
@@ -178,6 +179,12 @@ export const ACL_ENDPOINTS: readonly Endpoint[] = [
     parameters: READ_PARAMS,
     response: 'AclToken',
     headers: QUERY_HEADERS,
+  }),
+  put('/v1/acl/token/rotate/{accessor}', rotateToken, SMALL_BODY, {
+    summary: 'Create the successor of a token, and end the token after a grace period',
+    permission: viaRpc('ACL.TokenRotate'),
+    parameters: ['dc', 'grace'],
+    response: 'AclTokenRotation',
   }),
   {
     path: '/v1/acl/token/{accessor}',

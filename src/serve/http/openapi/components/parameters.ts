@@ -53,6 +53,7 @@ export const PARAMETERS = {
   'service-id': parameter("With node: return only the checks of this instance, and the node's own"),
   'replace-existing-checks': parameter('true removes the checks of the service that are not in the request'),
   cas: parameter('Check-and-set: apply only if ModifyIndex equals this value; 0 only creates', integer),
+  grace: parameter('How long the rotated token stays valid. Required', goDuration),
   'expire-after': parameter('Delete the key after this time; a put without it clears the expiry', goDuration),
   'fencing-token': present('Return X-Consul-Fencing-Token for a successful write, as acquire always does'),
   'merge-central-config': present('Merge proxy-defaults and service-defaults into proxies and gateways'),

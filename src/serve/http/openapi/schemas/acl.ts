@@ -83,6 +83,8 @@ export const ACL_SCHEMAS = {
   AclToken: row(aclToken, TOKEN),
   /** The bootstrap token also has its secret in `ID`. */
   AclFirstToken: row(aclToken, { ...TOKEN, more: { ID: string } }),
+  /** The successor, and when the rotated token expires. */
+  AclTokenRotation: row(aclToken, { ...TOKEN, more: { GraceEndTime: time } }),
   AclTokenExpanded: row(aclToken, { ...TOKEN, more: EXPANDED }),
   AclTokenRead: anyOf(ref('AclToken'), ref('AclTokenExpanded')),
   AclTokenListed: object(
@@ -95,13 +97,14 @@ export const ACL_SCHEMAS = {
       Local: boolean,
       AuthMethod: string,
       ExpirationTime: time,
+      SuccessorID: string,
       CreateTime: time,
       Hash: string,
       CreateIndex: integer,
       ModifyIndex: integer,
       Legacy: boolean,
     },
-    [...OPTIONAL, 'Name', 'Legacy'],
+    [...OPTIONAL, 'Name', 'SuccessorID', 'Legacy'],
   ),
   GivenAclToken: requestBody(aclToken, {
     as: { ...requestGrants, ExpirationTTL: requestDuration },
