@@ -1,4 +1,4 @@
-/** Reads a cluster's objects. No read returns less than there is: what ACLs hide would look absent. */
+/** Reads a cluster's objects. What ACLs hide would look absent, so they may hide nothing that a set names. */
 
 import type { AclToken } from '../../api/endpoints/acl-types.ts'
 import { ApiError, type Consul } from '../../api/index.ts'
@@ -18,7 +18,7 @@ import { errorOfResponse } from '../response-error.ts'
 import { type AgentSelf, Throttle, throttled } from '../throttle.ts'
 import { storedDefinition } from './core/definitions.ts'
 import type { Desired } from './core/desired.ts'
-import { decodeInventories, INVENTORY_PREFIX, NO_INVENTORY } from './core/inventory.ts'
+import { decodeInventories, INVENTORY_PREFIX, NO_INVENTORY, setPrefix } from './core/inventory.ts'
 import {
   ACL_KINDS,
   type Definition,
@@ -33,8 +33,10 @@ import type { Live } from './core/plan.ts'
 import { Refusal } from './core/problems.ts'
 
 export interface Cluster {
-  /** For reads. It stays below the agent's limits. */
+  /** For reads. It stays below the agent's limits, and throws `HiddenPart` for a list that ACLs have filtered. */
   consul: Consul
+  /** The same, but it returns such a list. */
+  lenient: Consul
   /** Opens a connection for each request, so that no write fails because the agent is just closing an idle one. */
   unpooled: Consul
   /** Without `agent:read` there are none, and the defaults are assumed. */
@@ -48,6 +50,8 @@ export interface Cluster {
 
 const CONSISTENT = { consistent: true }
 
+class HiddenPart extends Refusal {}
+
 /** @throws Refusal, or the error of the first request */
 export async function openCluster(
   io: Io,
@@ -56,21 +60,21 @@ export async function openCluster(
   warn: (text: string) => void,
 ): Promise<Cluster> {
   let deniesByDefault = false
-  const guard = (transport: Transport): Transport => {
+  const observer = makeObserver(io)
+  const observed = (transport: Transport): Transport => {
+    const send = observer.intercept(transport)
     return async (request) => {
-      const { host, pathname } = new URL(request.url)
-      const response = await withDeadline((signal) => transport({ ...request, signal }), timeoutMs, host, undefined)
+      const { host } = new URL(request.url)
+      const response = await withDeadline((signal) => send({ ...request, signal }), timeoutMs, host, undefined)
       deniesByDefault ||= response.header('X-Consul-Default-ACL-Policy') === 'deny'
-      if (response.header('X-Consul-Results-Filtered-By-ACLs') !== 'true') return response
-      throw new Refusal(
-        `ACLs hide a part of ${pathname}, which would look absent. The token needs ${rulesFor(pathname)}`,
-      )
+      return response
     }
   }
-  const observer = makeObserver(io)
-  const intercept = (transport: Transport) => guard(observer.intercept(transport))
+  const intercept = (transport: Transport) => refusingFiltered(observed(transport))
   const throttle = new Throttle()
-  const consul = agentClient(flags, io, { keepAlive: true, intercept: (each) => throttled(throttle, intercept(each)) })
+  const reader = (wrap: typeof intercept) =>
+    agentClient(flags, io, { keepAlive: true, intercept: (each) => throttled(throttle, wrap(each)) })
+  const consul = reader(intercept)
   const settings = await consul.agent.self().catch((error: unknown) => {
     if (!(error instanceof ApiError)) throw error
     return {}
@@ -78,7 +82,7 @@ export async function openCluster(
   throttle.respect(settings)
   const defaultPolicy: Cluster['defaultPolicy'] = () => (deniesByDefault ? 'deny' : 'allow')
   const unpooled = agentClient(flags, { ...io, err: () => {} }, { intercept })
-  const clients = { consul, unpooled, settings, defaultPolicy }
+  const clients = { consul, lenient: reader(observed), unpooled, settings, defaultPolicy }
   let token: AclToken | undefined
   try {
     token = await consul.acl.tokens.self()
@@ -99,7 +103,19 @@ export async function openCluster(
   return { ...clients, token: undefined, hasAcls: true }
 }
 
+function refusingFiltered(transport: Transport): Transport {
+  return async (request) => {
+    const response = await transport(request)
+    if (response.header('X-Consul-Results-Filtered-By-ACLs') !== 'true') return response
+    const { pathname } = new URL(request.url)
+    throw new HiddenPart(
+      `ACLs hide a part of ${pathname}, which would look absent. The token needs ${rulesFor(pathname)}`,
+    )
+  }
+}
+
 function rulesFor(path: string): string {
+  if (path.startsWith('/v1/acl/')) return 'acl = "read"'
   if (path.startsWith('/v1/kv/')) return 'to read every key under that prefix'
   if (path === '/v1/query') return 'query_prefix "" { policy = "read" }'
   return 'mesh = "read" and service_prefix "" { policy = "read" intentions = "read" }'
@@ -114,18 +130,63 @@ function unlessMissing(error: unknown): undefined {
   if (!isMissing(error)) throw error
 }
 
-export const readInventories = async (consul: Consul) => decodeInventories(await readKeys(consul, INVENTORY_PREFIX))
+const isDenied = (error: unknown) => error instanceof HiddenPart || (error instanceof ApiError && error.status === 403)
+
+/** Reads the inventories that the token may read, as a team may only its own. They must include that of `set`. */
+export async function readInventories({ consul, lenient }: Cluster, set: string): Promise<Omit<Live, 'items'>> {
+  try {
+    return { inventories: decodeInventories(await readKeys(consul, INVENTORY_PREFIX)) }
+  } catch (error) {
+    if (!isDenied(error)) throw error
+  }
+  const own = await readKeys(consul, setPrefix(set))
+  const readable = await readKeys(lenient, INVENTORY_PREFIX).catch((error: unknown) => {
+    // With `acl.enable_key_list_policy`, the list itself is refused.
+    if (isDenied(error)) return own
+    throw error
+  })
+  return { inventories: decodeInventories(readable), hidesSets: true }
+}
 
 /** Reads the inventories, and then everything that the set's files or its inventory name. */
-export async function readLive({ consul }: Cluster, { manifest, items }: Desired): Promise<Live> {
-  const inventories = await readInventories(consul)
-  const own = inventories.get(manifest.name) ?? NO_INVENTORY
+export async function readLive(cluster: Cluster, { manifest, items }: Desired): Promise<Live> {
+  const recorded = await readInventories(cluster, manifest.name)
+  const own = recorded.inventories.get(manifest.name) ?? NO_INVENTORY
   const ids = new Set([...items.keys(), ...own.members, ...own.claims.keys()])
   const used = new Set([...ids].map(kindOfId))
   // ACL objects refer to each other.
   const kinds = new Set([...used].flatMap((kind) => (ACL_KINDS.includes(kind) ? ACL_KINDS : kind)))
-  const stored = await readItems(consul, [...kinds], [...manifest.prefixes, ...own.prefixes], (id) => ids.has(id))
-  return { inventories, items: new Map(stored.map((item) => [item.id, item])) }
+  const prefixes = [...manifest.prefixes, ...own.prefixes]
+  const stored = await readItems(cluster.consul, [...kinds.difference(OWNED_BY_NAME)], prefixes, (id) => ids.has(id))
+  for (const kind of OWNED_BY_NAME.intersection(kinds)) pushAll(stored, await readVisible(cluster, kind, ids))
+  return { ...recorded, items: new Map(stored.map((item) => [item.id, item])) }
+}
+
+/** The kinds of which teams have some objects each. */
+const OWNED_BY_NAME = new Set(['config', 'query'] as const)
+
+/** @throws Refusal if ACLs may hide one of `ids` */
+async function readVisible({ consul, lenient }: Cluster, kind: 'config' | 'query', ids: ReadonlySet<string>) {
+  try {
+    return await readDefinitions(consul, kind, () => true)
+  } catch (hidden) {
+    if (!(hidden instanceof HiddenPart)) throw hidden
+    const visible = await readDefinitions(lenient, kind, () => true)
+    const unseen = [...ids.difference(new Set(visible.map(({ id }) => id)))].filter((id) => kindOfId(id) === kind)
+    const readable = await mapRequests(unseen, (id) => mayRead(consul, kind, id.slice(idOf(kind, '').length)))
+    if (readable.includes(false)) throw hidden
+    return visible
+  }
+}
+
+/** Each kind of config entry has its own rule, which a read of the entry applies even if it is absent. */
+async function mayRead({ acl, config }: Consul, kind: 'config' | 'query', name: string): Promise<boolean> {
+  if (kind === 'query') return (await acl.authorize([{ Resource: kind, Access: 'read', Segment: name }]))[0]!.Allow
+  const at = name.indexOf('/')
+  return config.get(name.slice(0, at), name.slice(at + 1), CONSISTENT).then(
+    () => true,
+    (error: unknown) => (isDenied(error) ? false : (unlessMissing(error) ?? true)),
+  )
 }
 
 /** @param isWanted the rules of a policy take a request of their own, and are left out for the other policies */

@@ -1,12 +1,12 @@
 /** The steps of `consul export`. */
 import { basename, resolve } from 'node:path'
-import { ApiError, type Consul } from '../../api/index.ts'
+import { ApiError } from '../../api/index.ts'
 import { quoteGo } from '../../base/go/quote.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
 import { counted } from '../kv/display.ts'
 import { withProgress } from '../progress.ts'
-import { openCluster, readInventories, readItems } from './cluster.ts'
+import { type Cluster, openCluster, readInventories, readItems } from './cluster.ts'
 import { ignoredWarning } from './core/checkout.ts'
 import { overlaps, SET_NAME, SET_NAME_RULE, secretsError } from './core/desired.ts'
 import { exportOf } from './core/exported.ts'
@@ -31,14 +31,15 @@ export async function exportTo(invocation: Invocation, flags: ExportFlags): Prom
   const name = flags.name ?? basename(resolve(directory))
   if (!SET_NAME.test(name)) throw new Refusal(`the name ${quoteGo(name)} ${SET_NAME_RULE}: pass another with -name`)
   requireEmpty(directory)
-  const { consul, hasAcls } = await openCluster(io, invocation.flags, timeoutMs, output.warn)
+  const cluster = await openCluster(io, invocation.flags, timeoutMs, output.warn)
+  const { consul, hasAcls } = cluster
   const selected = KINDS.filter((kind) => flags[FOLDERS[kind]])
   const kinds = selected.length > 0 ? selected : KINDS.filter((kind) => hasAcls || !ACL_KINDS.includes(kind))
   const prefixes = kinds.includes('key') ? (flags.kv ?? ['']).map(asFolder) : []
   const marked = (flags['kv-secrets'] ?? []).map((prefix) => prefix.replace(/^\//, ''))
   const stray = secretsError(marked, prefixes)
   if (stray !== undefined) throw new Refusal(`-kv-secrets ${stray}`)
-  const secretPrefixes = [...new Set([...marked, ...(await recordedSecrets(consul, prefixes, flags, output))])]
+  const secretPrefixes = [...new Set([...marked, ...(await recordedSecrets(cluster, name, prefixes, flags, output))])]
 
   const read = () => readItems(consul, kinds, prefixes, () => true)
   const stored = await withProgress(io, () => 'Reading the cluster', read)
@@ -65,21 +66,26 @@ function asFolder(prefix: string): string {
 
 /** The prefixes that the cluster's sets have marked as secret. */
 async function recordedSecrets(
-  consul: Consul,
+  cluster: Cluster,
+  set: string,
   prefixes: readonly string[],
   flags: ExportFlags,
   output: Output,
 ): Promise<string[]> {
   if (prefixes.length === 0) return []
+  let [recorded, doubt]: [string[], string] = [[], `ACLs hide a part of ${INVENTORY_PREFIX}`]
   try {
-    return secretPrefixesOf(await readInventories(consul)).filter((secret) => overlaps(secret, prefixes))
+    const { inventories, hidesSets } = await readInventories(cluster, set)
+    recorded = secretPrefixesOf(inventories).filter((secret) => overlaps(secret, prefixes))
+    if (!hidesSets) return recorded
   } catch (error) {
     if (!(error instanceof Refusal || (error instanceof ApiError && error.status === 403))) throw error
-    if (!flags.secrets && flags['kv-secrets'] === undefined) {
-      const remedy = 'Or name them with -kv-secrets, or export every value with -secrets'
-      throw new Refusal(`cannot tell which keys are secret: ${messageOf(error)}. ${remedy}`)
-    }
-    output.warn(`${INVENTORY_PREFIX} cannot be read, so only -kv-secrets decides which keys are secret`)
-    return []
+    doubt = messageOf(error)
   }
+  if (!flags.secrets && flags['kv-secrets'] === undefined) {
+    const remedy = 'Name them with -kv-secrets, or export every value with -secrets'
+    throw new Refusal(`cannot tell which keys are secret: ${doubt}. ${remedy}`)
+  }
+  output.warn(`not all of ${INVENTORY_PREFIX} can be read, so keys that another set keeps secret need -kv-secrets`)
+  return recorded
 }

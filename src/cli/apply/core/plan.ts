@@ -47,6 +47,8 @@ export interface Live {
   items: ReadonlyMap<string, Item>
   /** By the name of the set. */
   inventories: ReadonlyMap<string, StoredInventory>
+  /** ACLs hide the inventories of other sets, which may own an object or mark it as secret. */
+  hidesSets?: boolean
 }
 
 export interface PlanOptions {
@@ -77,6 +79,8 @@ export interface Plan {
   unrecordedSecrets: string[]
   /** The IDs of changed objects whose files Git ignores, or may ignore. Such files often hold secrets. */
   untracked?: ReadonlySet<string>
+  /** The IDs of existing objects that a hidden set may own. */
+  foreign?: ReadonlySet<string>
   /** What is allowed or denied only between two writes, and whether every order is known to have such an effect. */
   transient?: { effects: string[]; isProven: boolean }
   problems: Problem[]
@@ -129,6 +133,16 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
       message: `${checkout.failure}. To delete anyway, including the objects of ignored files, add -prune-ignored`,
     })
   if (checkout) plan.untracked = untrackedAmong(plan.changes, checkout)
+  if (live.hidesSets) plan.foreign = new Set(plan.unowned.map(({ id }) => id))
+  if (live.hidesSets && options.adopt && plan.unowned.length > 0)
+    plan.warnings.push('the token cannot read all inventories, so another set may also own what -adopt takes over')
+  for (const [set, { members }] of others) {
+    const size = [...members].filter((id) => owned.has(id)).length
+    if (size > 0)
+      plan.warnings.push(
+        `the set "${set}" also owns ${counted(size, 'object')} of this set: release them from one with -forget`,
+      )
+  }
   const withoutFile = [...owned.values()].filter(({ id }) => !items.has(id))
   followSecrets(plan, [...items.values()], withoutFile, checkout?.ignored ?? [])
   const obstacles = plan.changes.flatMap((change) => obstaclesOf(change, secretPrefixes))

@@ -32,6 +32,8 @@ function keyLines(before: Key | undefined, after: Key | undefined, view: View): 
   const flags = after && after.flags !== (before?.flags ?? 0n) ? [`Flags: ${before?.flags ?? 0} -> ${after.flags}`] : []
   if (before && after && Buffer.compare(before.value, after.value) === 0) return flags
   if (hasPrefix(name, view.plan.secretPrefixes)) return flags.concat('The value is secret.')
+  if (view.plan.foreign?.has(id))
+    return flags.concat('The value is not shown, because a set that the token cannot read may keep it secret.')
   if (view.plan.untracked?.has(id))
     return flags.concat('The value is not shown, because its file may be kept out of Git.')
   return flags.concat(hunks(before?.value, after?.value))
