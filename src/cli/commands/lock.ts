@@ -17,6 +17,7 @@ import { HTTP_FLAGS } from '../http-flags.ts'
 import { aborted, awaitGroupSignal, HANGUP_EXIT_CODE, interruptible } from '../interrupt.ts'
 import { conflictAdvice } from '../lock-advice.ts'
 import { joinPath, makeLock } from '../locking.ts'
+import { errorOfResponse } from '../response-error.ts'
 
 const MONITOR_RETRY = 3
 /** A POSIX shell's exit codes for a program that is not executable, and one that does not exist. */
@@ -58,7 +59,10 @@ export const commands = {
                 : undefined
       if (failure !== undefined) return fail(io, failure)
       return withAgent(io, flags, 'Error querying Consul agent', async (consul) => {
-        await consul.agent.self()
+        // This only checks that the agent responds. Unlike in Consul, a lock needs no agent:read.
+        await consul.agent.self().catch((error: unknown) => {
+          if (errorOfResponse(error)?.code !== 'permission-denied') throw error
+        })
         const options: LockCommandOptions = {
           prefix,
           child,
