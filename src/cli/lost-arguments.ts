@@ -12,7 +12,7 @@ export const WITHOUT_ARGUMENTS: readonly string[] = [
     ['create', 'update', 'delete'].map((verb) => `acl ${noun} ${verb}`),
   ),
   ...['acl token clone', 'config delete', 'connect ca set-config', 'connect expose', 'connect redirect-traffic'],
-  ...['keyring', 'maint', 'operator autopilot set-config', 'operator raft remove-peer'],
+  ...['acl token rotate', 'keyring', 'maint', 'operator autopilot set-config', 'operator raft remove-peer'],
   ...['operator raft skip-entry', 'operator raft transfer-leader', 'peering delete', 'peering establish'],
   ...['peering generate-token', 'services export', 'tls cert create'],
 ]

@@ -3,7 +3,8 @@
  * names are those of Consul 1.16.4, plus `acl translate-rules` and `configtest` from older versions and
  * `acl templated-policy` from later ones. `snapshot agent` is Consul Enterprise's. `acl explain`, `apply`,
  * `cluster`, `diff`, `doctor`, `drain`, `export`, `history`, `migrate`, `notify`, `status` and `snapshot decrypt` are
- * Proconsul extensions, as are `connect ca roots`, `containers`, `dns`, `services heartbeat` and `list`,
+ * Proconsul extensions, as are `acl team`, `acl token rotate`, `connect ca roots`,
+ * `containers`, `dns`, `services heartbeat` and `list`,
  * `session` and `wait`. The top-level synopses match Consul's usage text (test/e2e/cli/quick-start.test.ts).
  */
 import type { Command } from './command.ts'
@@ -25,8 +26,10 @@ const aclDenials = () => import('./commands/acl-denials.ts')
 const aclExplain = () => import('./commands/acl-explain.ts')
 const aclPolicy = () => import('./commands/acl-policy.ts')
 const aclRole = () => import('./commands/acl-role.ts')
+const aclTeam = () => import('./commands/acl-team.ts')
 const aclTemplated = () => import('./commands/acl-templated-policy.ts')
 const aclToken = () => import('./commands/acl-token.ts')
+const aclTokenRotate = () => import('./commands/acl-token-rotate.ts')
 const agent = () => import('./commands/agent.ts')
 const agentless = () => import('./commands/agentless.ts')
 const apply = () => import('./apply/commands.ts')
@@ -129,6 +132,8 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'acl role read': { synopsis: 'Show a role', module: aclRole },
   'acl role update': { synopsis: 'Change a role', module: aclRole },
   'acl set-agent-token': { synopsis: "Set one of the agent's own tokens", module: acl },
+  'acl team': { synopsis: 'Set up teams that manage their own tokens', module: aclTeam },
+  'acl team create': { synopsis: "Create a team's policies and roles", module: aclTeam },
   'acl templated-policy': { synopsis: 'Show the templates of templated policies', module: aclTemplated },
   'acl templated-policy list': { synopsis: 'List templates', module: aclTemplated },
   'acl templated-policy preview': { synopsis: 'Show the policy that a template generates', module: aclTemplated },
@@ -139,6 +144,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'acl token delete': { synopsis: 'Remove a token', module: aclToken },
   'acl token list': { synopsis: 'List tokens', module: aclToken },
   'acl token read': { synopsis: 'Show a token', module: aclToken },
+  'acl token rotate': { synopsis: 'Replace a token, and end it after a grace period', module: aclTokenRotate },
   'acl token update': { synopsis: 'Change a token', module: aclToken },
   'acl translate-rules': { synopsis: 'Convert legacy rules (removed in Consul 1.11)', module: acl },
   agent: { synopsis: 'Runs a Consul agent', module: agent },

@@ -21,13 +21,14 @@ export const TOKEN_FIELDS = [
     'AuthMethod?',
     'ExpirationTTL?',
     'ExpirationTime?',
+    'SuccessorID?',
     'CreateTime',
     'Hash?',
     ...TENANCY,
   ],
 ] as Fields<AclToken>
 const LISTED_FIELDS = [
-  ...[...HEAD, ...GRANTS, 'Local', 'AuthMethod?', 'ExpirationTime?', 'CreateTime', 'Hash', ...TENANCY],
+  ...[...HEAD, ...GRANTS, 'Local', 'AuthMethod?', 'ExpirationTime?', 'SuccessorID?', 'CreateTime', 'Hash', ...TENANCY],
 ] as Fields<AclTokenListed>
 
 /** The token's fields, without its policies, roles and identities. */
@@ -44,6 +45,7 @@ export function tokenHead(token: AclTokenListed, meta?: boolean): string {
     ...(AuthMethod ? [['Auth Method', `${AuthMethod} (Namespace: )`] as Row] : []),
     ['Create Time', formatGoTime(CreateTime)],
     ...(expires ? [['Expiration Time', formatGoTime(ExpirationTime)] as Row] : []),
+    ...(token.SuccessorID ? [['Rotated To', token.SuccessorID] as Row] : []),
     ...metaRows(meta, token),
   ]
   return labelled(rows, WIDTH)

@@ -10,7 +10,7 @@ import { columnize } from '../columns.ts'
 import { command } from '../command.ts'
 import { boolFlag, intFlag, namedFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
-import { counted, showBytes, showKey } from '../kv/display.ts'
+import { counted, parseSize, showBytes, showKey } from '../kv/display.ts'
 import { exclusionWarnings, readableRules, versionsWarning } from '../kv/exclusions.ts'
 import { keyArgument, suggest, withHistory } from '../kv/history-command.ts'
 import { parsePoint, pointFlag } from '../kv/point.ts'
@@ -155,15 +155,6 @@ function parsed(flag: string, text: string | undefined, parse: (text: string) =>
   const value = parse(text)
   if (value === undefined) throw new Error(`Invalid -${flag} ${quoteGo(text)}: expected a value such as ${examples}`)
   return value
-}
-
-/** As in GNU tools: K and KiB are 1024 bytes, and KB is 1000. */
-function parseSize(text: string): number | undefined {
-  const [, number, prefix = '', suffix] = /^(\d+(?:\.\d+)?) ?(?:([kmgt])(i?b)?|b)?$/.exec(text.toLowerCase()) ?? []
-  if (number === undefined) return undefined
-  const power = prefix === '' ? 0 : 'kmgt'.indexOf(prefix) + 1
-  const bytes = Math.round(Number(number) * (suffix === 'b' ? 1000 : 1024) ** power)
-  return Number.isSafeInteger(bytes) ? bytes : undefined
 }
 
 /** The rules that apply to some key with the prefix. */

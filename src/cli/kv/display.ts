@@ -45,6 +45,15 @@ export function showBytes(bytes: number): string {
   return `${Number((bytes / 1024 ** power).toFixed(1))} ${UNITS[power]}`
 }
 
+/** As in GNU tools: K and KiB are 1024 bytes, and KB is 1000. */
+export function parseSize(text: string): number | undefined {
+  const [, number, prefix = '', suffix] = /^(\d+(?:\.\d+)?) ?(?:([kmgt])(i?b)?|b)?$/.exec(text.toLowerCase()) ?? []
+  if (number === undefined) return undefined
+  const power = prefix === '' ? 0 : 'kmgt'.indexOf(prefix) + 1
+  const bytes = Math.round(Number(number) * (suffix === 'b' ? 1000 : 1024) ** power)
+  return Number.isSafeInteger(bytes) ? bytes : undefined
+}
+
 export function counted(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`
 }
