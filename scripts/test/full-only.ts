@@ -177,6 +177,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/cluster/rejected-certificates.test.ts',
   'test/system/network/transparent-ipv6.test.ts',
   'test/system/ui/acl-clusters.test.ts',
+  'test/system/ui/acl-teams.test.ts',
   'test/system/ui/acl.test.ts',
   'test/system/ui/all-pages.test.ts',
   'test/system/ui/availability.test.ts',

@@ -24,6 +24,8 @@ interface DraftFormProps<S, D> {
   draft: Draft<S, D>
   /** Without it there are no buttons, unless the user has already made edits. */
   mayWrite: boolean
+  /** Shows the Delete button even without `mayWrite`. */
+  mayDelete?: boolean | undefined
   /** Disables saving. */
   invalid?: boolean | undefined
   /** With it and the draft's `remove`, there is a Delete button. */
@@ -105,7 +107,9 @@ export function DraftForm<S, D>(props: DraftFormProps<S, D>) {
     if (await confirm({ body: common.irreversible, action: common.delete, danger: true, ...asked }))
       await draft.remove(base!)
   }
-  const mayDelete = mayWrite && base !== null && deleteQuestion !== undefined && subject.remove !== undefined
+  const isEditable = mayWrite || isDirty
+  const mayDelete =
+    (mayWrite || props.mayDelete) && base !== null && deleteQuestion !== undefined && subject.remove !== undefined
   return (
     <form class="form draft-form" ref={form} onSubmit={submit}>
       {!subject.isNew && draft.failure?.kind !== 'error' && readFailure}
@@ -114,7 +118,7 @@ export function DraftForm<S, D>(props: DraftFormProps<S, D>) {
       )}
       {props.children(value)}
       <FailureNotice draft={draft} />
-      {(mayWrite || isDirty) && (
+      {(isEditable || mayDelete) && (
         <Actions
           end={
             mayDelete && (
@@ -124,9 +128,11 @@ export function DraftForm<S, D>(props: DraftFormProps<S, D>) {
             )
           }
         >
-          <Button type="submit" kind="primary" disabled={!maySave} busy={isBusy}>
-            {props.saveLabel ?? common.save}
-          </Button>
+          {isEditable && (
+            <Button type="submit" kind="primary" disabled={!maySave} busy={isBusy}>
+              {props.saveLabel ?? common.save}
+            </Button>
+          )}
           {isDirty && !subject.isNew && (
             <Button disabled={isBusy} onClick={draft.discard}>
               {texts.discard}

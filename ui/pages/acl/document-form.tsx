@@ -76,6 +76,8 @@ interface DocumentFormProps<S, D> {
   /** For the question before a deletion. Without it, the object cannot be deleted. */
   name: string | undefined
   deleteWarning?: ComponentChildren
+  /** Also without `acl:write`. */
+  mayDelete?: boolean
   /** Whether saving takes something from the token in use. */
   locksOut?(before: D, after: D): boolean
   /** Absent if there is only the JSON view. */
@@ -97,6 +99,7 @@ export function DocumentForm<S extends object, D extends Document>(props: Docume
     <DraftForm
       {...{ draft, beforeSave }}
       mayWrite={mayWrite === true}
+      mayDelete={props.mayDelete}
       invalid={problem !== undefined}
       deleteQuestion={name === undefined ? undefined : deleteQuestionOf(texts.kinds[kind].remove(name), deleteWarning)}
     >

@@ -116,7 +116,7 @@ const SCHEMAS: Record<DocumentKind, Schema> = {
 }
 
 /** Set by the servers. */
-const MANAGED = ['ID', 'CreateIndex', 'ModifyIndex', 'CreateTime', 'Hash']
+const MANAGED = ['ID', 'CreateIndex', 'ModifyIndex', 'CreateTime', 'Hash', 'SuccessorID']
 const NOT_SHOWN = new Set([...MANAGED, 'AccessorID', 'SecretID', 'ExpirationTTL'])
 const LINKS = ['Policies', 'Roles'] as const
 

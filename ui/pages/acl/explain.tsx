@@ -21,7 +21,7 @@ import { usePreference } from '../../session.ts'
 import { aclLink, aclRead, tokenName } from './links.ts'
 import { useTexts } from './texts.ts'
 
-const NAMED = ['service', 'intention', 'node', 'key', 'session', 'agent', 'event', 'query']
+const NAMED = ['service', 'intention', 'node', 'key', 'session', 'agent', 'event', 'query', 'role']
 const RESOURCES = [...NAMED, 'acl', 'operator', 'mesh', 'peering', 'keyring']
 const accessesOf = (resource: string) =>
   resource === 'key' ? ['read', 'list', 'write', 'write-prefix'] : ['read', 'write']

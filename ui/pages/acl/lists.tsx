@@ -25,6 +25,8 @@ import {
 } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { usePermission } from '../../permissions.ts'
+import { useTokenAccess } from './delegation.ts'
+import { useIssuing } from './issuing.tsx'
 import { aclLink, aclRead, isBuiltin, type KINDS, linksTo, MANAGEMENT_POLICY_ID, tokenName } from './links.ts'
 import { grantsOf, type Holder, ManagementBadge, TokenBadges, useHasPolicy } from './marks.tsx'
 import { useTexts } from './texts.ts'
@@ -115,6 +117,8 @@ function accessColumn(): Column<Holder> {
 export function Tokens({ datacenter }: { datacenter: string }) {
   const texts = useTexts()
   const isManagement = useHasPolicy(datacenter)
+  const { roles } = useTokenAccess(datacenter)
+  const [dialog, openDialog] = useIssuing(datacenter)
   const kindsOf = useMemo(
     () => (row: AclTokenListed) => [row.Local ? 'local' : 'global', isManagement(row) && 'global-management'],
     [isManagement],
@@ -181,9 +185,17 @@ export function Tokens({ datacenter }: { datacenter: string }) {
       defaultSort="CreateTime:desc"
       tools={<SortMenu options={orders} />}
       actions={
-        <Button icon={SearchCheck} href={aclLink(datacenter, 'explain')}>
-          {texts.explain}
-        </Button>
+        <>
+          <Button icon={SearchCheck} href={aclLink(datacenter, 'explain')}>
+            {texts.explain}
+          </Button>
+          {roles.length > 0 && (
+            <Button kind="primary" icon={Plus} onClick={() => openDialog({ kind: 'create', roles })}>
+              {texts.kinds.tokens.create}
+            </Button>
+          )}
+          {dialog}
+        </>
       }
     />
   )

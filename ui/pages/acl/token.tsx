@@ -1,13 +1,11 @@
 /** The page of a token: its IDs, its form, and the tabs of its permissions and denials. */
-import { CopyPlus, LogIn } from 'lucide-preact'
+import { CopyPlus, LogIn, RefreshCw } from 'lucide-preact'
 import { useLayoutEffect } from 'preact/hooks'
 import type { AclToken } from '../../../src/api/index.ts'
-import { parseGoDuration } from '../../../src/base/go/duration.ts'
 import { agentOf, reasonOf } from '../../agent.ts'
 import {
   Button,
   Card,
-  Checkbox,
   Copy,
   confirm,
   Facts,
@@ -15,23 +13,23 @@ import {
   PageHeader,
   RelativeTime,
   Tabs,
-  TextField,
   toast,
 } from '../../components/kit/index.ts'
 import { adopt, useOwnToken } from '../../login/identity.ts'
-import { usePermission } from '../../permissions.ts'
 import { navigate } from '../../router.ts'
 import { settings } from '../../settings.ts'
+import { type TokenAccess, useTokenAccess } from './delegation.ts'
 import { Denials } from './denials.tsx'
-import { DocumentForm, type Fields, useDocument } from './document-form.tsx'
+import { DocumentForm, useDocument } from './document-form.tsx'
 import { type GrantsDocument, HIDDEN, removesGrants } from './documents.ts'
 import { EffectiveRules, Explain } from './explain.tsx'
 import { Grants } from './grants.tsx'
+import { useIssuing } from './issuing.tsx'
+import { useIssuingTexts } from './issuing-texts.ts'
 import { ANONYMOUS_TOKEN_ID, aclLink, type ObjectProps, tokenName } from './links.ts'
 import { Secret, TokenBadges, useHasPolicy } from './marks.tsx'
 import { useTexts } from './texts.ts'
-
-const TTL_NANOS_MIN = 60e9
+import { TokenFields } from './token-fields.tsx'
 
 export function TokenPage({ datacenter, id, rest }: ObjectProps) {
   const texts = useTexts()
@@ -40,6 +38,9 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
   const token = draft.latest ?? undefined
   const isManagement = useHasPolicy(datacenter)
   const own = useOwnToken()
+  const access = useTokenAccess(datacenter)
+  const [dialog, openDialog] = useIssuing(datacenter)
+  const issuing = useIssuingTexts()
   const isOwn = token !== undefined && own?.AccessorID === token.AccessorID
   const isAnonymous = id === ANONYMOUS_TOKEN_ID
   const isExplain = id !== undefined && rest[0] === 'permissions'
@@ -61,8 +62,22 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
         crumbs={[{ label: texts.kinds.tokens.title, href: linkTo() }]}
         badges={token && <TokenBadges accessor={token.AccessorID} isManagement={isManagement(token)} />}
         description={isAnonymous && texts.anonymousHelp}
-        actions={token && !isAnonymous && <TokenActions {...{ datacenter, token, isOwn }} />}
+        actions={
+          token &&
+          !isAnonymous && (
+            <TokenActions
+              {...{ datacenter, token, isOwn, access }}
+              onRotate={() => openDialog({ kind: 'rotate', token })}
+            />
+          )
+        }
       />
+      {dialog}
+      {token?.SuccessorID && (
+        <Notice tone="warning" title={issuing.rotated}>
+          <a href={linkTo(token.SuccessorID)}>{issuing.successor}</a>
+        </Notice>
+      )}
       {token && <TokenFacts datacenter={datacenter} token={token} />}
       {id !== undefined && (
         <Tabs
@@ -85,55 +100,22 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
         <DocumentForm<AclToken, GrantsDocument>
           {...{ datacenter, draft }}
           kind="tokens"
+          mayDelete={token !== undefined && access.manages(token)}
           name={token && !isOwn && !isAnonymous ? tokenName(token) : undefined}
           locksOut={(before, after) => isOwn && removesGrants(before, after)}
         >
           {(fields) => (
             <>
               {isOwn && <Notice>{texts.ownToken}</Notice>}
-              <TokenFields {...fields} isNew={id === undefined} />
+              <Card>
+                <TokenFields {...fields} isNew={id === undefined} />
+              </Card>
               <Grants {...fields} datacenter={datacenter} withRoles />
             </>
           )}
         </DocumentForm>
       )}
     </>
-  )
-}
-
-function TokenFields({ value, set, disabled, isNew }: Fields<GrantsDocument> & { isNew: boolean }) {
-  const texts = useTexts()
-  const { Description = '', Local = false, ExpirationTTL = '' } = value
-  const isTtlValid = ExpirationTTL === '' || (parseGoDuration(ExpirationTTL) ?? 0) >= TTL_NANOS_MIN
-  return (
-    <Card>
-      <TextField
-        label={texts.description}
-        value={Description}
-        readOnly={disabled}
-        onChange={(text) => set({ Description: text })}
-      />
-      {isNew && (
-        <>
-          <TextField
-            label={texts.ttl}
-            help={texts.ttlHelp}
-            error={isTtlValid ? undefined : texts.ttlInvalid}
-            placeholder={texts.never}
-            value={ExpirationTTL}
-            readOnly={disabled}
-            onChange={(text) => set({ ExpirationTTL: text })}
-          />
-          <Checkbox
-            label={texts.localToken}
-            help={texts.localHelp}
-            checked={Local}
-            disabled={disabled}
-            onChange={(checked) => set({ Local: checked })}
-          />
-        </>
-      )}
-    </Card>
   )
 }
 
@@ -159,9 +141,18 @@ function TokenFacts({ datacenter, token }: { datacenter: string; token: AclToken
   )
 }
 
-function TokenActions({ datacenter, token, isOwn }: { datacenter: string; token: AclToken; isOwn: boolean }) {
+interface ActionsProps {
+  datacenter: string
+  token: AclToken
+  isOwn: boolean
+  access: TokenAccess
+  onRotate(): void
+}
+
+function TokenActions({ datacenter, token, isOwn, access, onRotate }: ActionsProps) {
   const texts = useTexts()
-  const mayWrite = usePermission(datacenter, 'acl', 'write')
+  const issuing = useIssuingTexts()
+  const isRenewable = !token.AuthMethod && !token.SuccessorID
   const name = tokenName(token)
   const clone = async () => {
     if (!(await confirm({ title: texts.cloneQuestion(name), action: texts.clone }))) return
@@ -186,7 +177,12 @@ function TokenActions({ datacenter, token, isOwn }: { datacenter: string; token:
           {texts.use}
         </Button>
       )}
-      {mayWrite && !token.AuthMethod && (
+      {isRenewable && access.manages(token) && (
+        <Button icon={RefreshCw} onClick={onRotate}>
+          {issuing.rotate}
+        </Button>
+      )}
+      {isRenewable && access.isOperator && (
         <Button icon={CopyPlus} onClick={clone}>
           {texts.clone}
         </Button>
