@@ -122,11 +122,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
   const drains = await followDrains(deps, core)
   const withDefaults = defaultsFetcher(deps, core, central)
   const collisions = new KnownCollisions(config.services)
-  const onHeartbeat = followRotations({
-    resolveToken: deps.resolveToken,
-    tokenOf: (check) => core.requestTokenOf(check),
-    send: (input) => driven.send(input),
-  })
+  const onHeartbeat = followRotations(core, driven, deps.resolveToken)
 
   async function load(newConfig: ReloadableConfig, others = core.services().map(({ service }) => service)) {
     const definitions = localDefinitions(newConfig, others)

@@ -6,6 +6,7 @@
  * been deleted has left at the agent.
  */
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
+import type { Local } from '../../core/local/local.ts'
 import type { LocalInput } from '../../core/local/messages.ts'
 import { isAuthenticated } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
@@ -13,15 +14,12 @@ import type { ResolveToken } from '../acl/resolved-token.ts'
 
 const DELETED_TOKENS_MAX = 1024
 
-export interface RotatedTokensDeps {
-  resolveToken: ResolveToken
-  /** The token with which a request has registered the check; "" if there is none. */
-  tokenOf(check: string): string
-  send(input: LocalInput): void
-}
-
 /** @returns the function to call with each authorized heartbeat. The heartbeat does not wait for its lookups. */
-export function followRotations({ resolveToken, tokenOf, send }: RotatedTokensDeps) {
+export function followRotations(
+  core: Pick<Local, 'requestTokenOf'>,
+  driven: { send(input: LocalInput): void },
+  resolveToken: ResolveToken,
+) {
   /** The resolver caches no refusal, so each heartbeat would ask a server about these again. */
   const deleted = new BoundedCache<true>({ entriesMax: DELETED_TOKENS_MAX })
 
@@ -29,7 +27,7 @@ export function followRotations({ resolveToken, tokenOf, send }: RotatedTokensDe
     try {
       const successor = (await resolveToken(from)).token?.SuccessorID
       if (successor && successor === (await resolveToken(to)).token?.AccessorID)
-        send({ kind: 'token-rotated', check, from, to })
+        driven.send({ kind: 'token-rotated', check, from, to })
     } catch (error) {
       // After any other failure, the next heartbeat tries again.
       if (error instanceof ConsulError && error.code === 'acl-not-found') deleted.set(from, true, from.length)
@@ -37,7 +35,7 @@ export function followRotations({ resolveToken, tokenOf, send }: RotatedTokensDe
   }
 
   return (check: string, token: string): void => {
-    const stored = tokenOf(check)
+    const stored = core.requestTokenOf(check)
     if (stored !== token && isAuthenticated(stored) && isAuthenticated(token) && deleted.get(stored) === undefined)
       void follow(check, stored, token)
   }

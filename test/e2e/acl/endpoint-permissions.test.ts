@@ -51,6 +51,7 @@ const SAMPLES: Record<string, Sample> = {
   'PUT /v1/acl/policy/': { end: NONE },
   'GET /v1/acl/token/': { end: '00000000-0000-0000-0000-000000000002' },
   'DELETE /v1/acl/token/': { end: NONE },
+  'PUT /v1/acl/token/rotate/': { end: `${NONE}?grace=1h` },
   'PUT /v1/agent/token/': { end: 'replication', body: { Token: '' } },
   'GET /v1/agent/dns/explain': { end: `?name=${NAME}.service.consul` },
   'PUT /v1/agent/maintenance': { end: '?enable=false' },

@@ -8,7 +8,7 @@ import { tokenWith } from '../../../../test/support/authorizers.ts'
 import { makeCluster } from '../../../../test/support/cluster.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { drain } from '../../../base/slices.ts'
-import { teamRoles } from '../../../cli/acl/team.ts'
+import { teamRoles } from '../../../cli/teams/roles.ts'
 import {
   type AclToken,
   aclAuthMethod,
