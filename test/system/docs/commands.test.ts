@@ -18,6 +18,7 @@ const PAGES = {
   'docs/guides/quick-start.md': false,
   'docs/guides/install.md': false,
   'docs/guides/access-control.md': false,
+  'docs/guides/teams.md': false,
   'docs/guides/services.md': true,
   'docs/guides/kv.md': true,
   'docs/guides/apply.md': true,
