@@ -94,6 +94,8 @@ export interface Stamp {
   time: WallMs
   /** The accessor ID of the request's token; "" without ACLs and for the leader's own commands. */
   accessor: string
+  /** Who has logged in for that token, if it came from a login. */
+  identity?: string
   /** Turns on dev mode's retention, unless retention was ever set. The value is `KVHistoryCommand.LoadedIndex`. */
   devRetention?: Index
   /** Why the command removes something from the catalog. */
@@ -103,11 +105,17 @@ export interface Stamp {
 }
 
 /**
- * `write` identifies the call that the command performs. Protobuf commands cannot have that either. `origin` is logged
- * only as a part of the stamp that the leader adds. `isUnvalidated` marks a query or config entry that a leader of 0.7.0
+ * `write` identifies the call that the command performs. Protobuf commands cannot have that either. `origin` and
+ * `identity` are logged only as parts of the stamp that the leader adds. `isUnvalidated` marks a query or config entry that a leader of 0.7.0
  * or earlier has proposed (core/store/unvalidated.ts).
  */
-export type Command = CommandBody & { stamp?: Stamp; write?: LoggedWrite; origin?: Origin; isUnvalidated?: true }
+export type Command = CommandBody & {
+  stamp?: Stamp
+  write?: LoggedWrite
+  origin?: Origin
+  identity?: string
+  isUnvalidated?: true
+}
 
 /** It changes nothing, in any version. */
 export const EMPTY_COMMAND: Command = { type: 'Txn', body: { Datacenter: '', Token: '', Ops: null } }

@@ -89,6 +89,8 @@ export const FEATURES = {
   'template-conditions': { title: 'conditions in query templates', consul: [1, 9], level: 14 },
   /** Never refused: a session is stored without its creator instead (core/methods/kv/session-end.ts). */
   'session-creators': { title: "records of sessions' creators", level: 14 },
+  /** Never refused: a token or a drain is stored without the identity instead (core/methods/acl/login-token.ts). */
+  'login-identities': { title: 'identities of logins', level: 14 },
   /** Never refused: an agent withdraws a failing instance instead (core/local/sync-instance.ts). */
   'check-updates': { title: "updates of checks with the agent's token", level: 14 },
   'acl-cas': { title: 'conditional ACL writes' },

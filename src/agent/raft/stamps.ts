@@ -37,6 +37,7 @@ export function addStamps({ host, store, dev, historyEnabled }: StampsDeps): Sta
     const isForKeys = (isOn || startsDev || pendingRules > 0) && STAMPED.has(command.type)
     if (!isForKeys && !(historyEnabled && changesCatalog(command))) return next(write)
     const stamp: Stamp = command.stamp ?? { time: Math.floor(host.date()), accessor }
+    if (command.identity !== undefined) stamp.identity = command.identity
     if (historyEnabled && command.origin !== undefined) stamp.origin = command.origin
     write.command = { ...command, stamp: startsDev ? { ...stamp, devRetention: loadedIndex } : stamp }
     return next(write)

@@ -147,7 +147,7 @@ export type AclAuthMethodListed = Omit<AclAuthMethod, 'Config'>
 
 // Compile-time check: a new field of a struct in model/acl/acl.ts must be added to the types above, or be listed here
 // as not exposed.
-true satisfies Covers<model.AclToken, keyof AclToken | 'Type'>
+true satisfies Covers<model.AclToken, keyof AclToken | 'Type' | 'LoginIdentity'>
 true satisfies Covers<model.AclPolicy, keyof AclPolicy | 'Syntax'>
 true satisfies Covers<model.AclRole, keyof AclRole>
 true satisfies Covers<model.AclBindingRule, keyof AclBindingRule>

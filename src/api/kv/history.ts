@@ -34,6 +34,8 @@ export interface KVVersion extends KVPair {
   Time: string | null
   /** The token that made the change; "" without ACLs, for the leader's own changes, and if unknown. */
   AccessorID: string
+  /** Who had logged in for that token. Absent for other tokens, and if the reader may not see it. */
+  Identity?: string
 }
 
 export interface HistoryOptions extends ReadOptions {

@@ -151,6 +151,12 @@ export const BIND_NAME_CHARS_MAX = limit(
 )
 /** They are parsed and escaped in one step. It is the size of an HTTP login. */
 export const LOGIN_CHARS_MAX = limit(128 << 10, 'characters in the bearer token and metadata of a login', 'RPC error')
+/** The log and the histories repeat it for each change. An auth method's name takes up to half of it. */
+export const LOGIN_IDENTITY_CHARS_MAX = limit(
+  256,
+  'characters in the recorded identity of a login',
+  'the longest values are cut',
+)
 
 // Containers.
 

@@ -240,9 +240,21 @@ function printStarted(io: Io, drain: Drain): void {
 
 const HEADER = ['ID', 'Node', 'Service', 'Instance', 'Registered', 'Author', 'Started', 'Ends', 'Reason']
 
-function rowOf({ ID, Node, ServiceName, ServiceID, Registered, Author, StartedAt, EndsAt, Reason }: Drain): string[] {
+function rowOf({
+  ID,
+  Node,
+  ServiceName,
+  ServiceID,
+  Registered,
+  Author,
+  Identity,
+  StartedAt,
+  EndsAt,
+  Reason,
+}: Drain): string[] {
+  const author = Identity ? `${Author} (${Identity})`.trimStart() : Author
   const times = [StartedAt, EndsAt ?? ''].map(inSeconds)
-  return [ID, Node, ServiceName, ServiceID, Registered ? 'yes' : 'no', Author, ...times, Reason].map(
+  return [ID, Node, ServiceName, ServiceID, Registered ? 'yes' : 'no', author, ...times, Reason].map(
     (cell) => cell || '-',
   )
 }

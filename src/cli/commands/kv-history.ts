@@ -1,6 +1,7 @@
 /** `consul kv history` and `diff`: what changed, when, and by whom. */
 import type { Consul, KVPair, KVVersion } from '../../api/index.ts'
 import { quoteGo } from '../../base/go/quote.ts'
+import { escapeControls } from '../../base/text/controls.ts'
 import { byteKey } from '../../base/text/text.ts'
 import { columnize } from '../columns.ts'
 import { command } from '../command.ts'
@@ -17,7 +18,7 @@ const AUTHORS_MAX = 20
 
 const history = command({
   usage: 'consul kv history [options] KEY',
-  about: `Lists the versions of a key, newest first, with the time and the token of each change. A token's description is shown if you may read it.
+  about: `Lists the versions of a key, newest first, with the time and the token of each change. For a token from a login, it shows who had logged in, and for others the description, as far as you may see these.
 
     $ consul kv history app/config
 
@@ -65,7 +66,9 @@ function versionJson({ Flags, Value, ...version }: KVVersion): string {
 
 /** The descriptions of the tokens by accessor ID, as far as they exist and the caller may read them. */
 async function authorsOf({ acl }: Consul, versions: readonly KVVersion[]): Promise<Map<string, string>> {
-  const accessors = [...new Set(versions.map(({ AccessorID }) => AccessorID))].filter(Boolean).slice(0, AUTHORS_MAX)
+  const accessors = [...new Set(versions.map(({ AccessorID, Identity }) => (Identity ? '' : AccessorID)))]
+    .filter(Boolean)
+    .slice(0, AUTHORS_MAX)
   const descriptions = new Map<string, string>()
   for (const accessor of accessors) {
     try {
@@ -80,9 +83,10 @@ async function authorsOf({ acl }: Consul, versions: readonly KVVersion[]): Promi
 
 function versionTable(versions: readonly KVVersion[], descriptions: ReadonlyMap<string, string>): string {
   const hasFlags = versions.some(({ Flags }) => Flags !== 0n)
-  const rows = versions.map(({ ModifyIndex, Time, AccessorID, Flags, Deleted, Value, Session }) => {
+  const rows = versions.map(({ ModifyIndex, Time, AccessorID, Identity, Flags, Deleted, Value, Session }) => {
     const description = descriptions.get(AccessorID)
-    const author = (escapeText(AccessorID) || '-') + (description ? ` ${quoteGo(description.slice(0, 40))}` : '')
+    const name = Identity ? escapeControls(Identity) : description && quoteGo(description.slice(0, 40))
+    const author = (escapeText(AccessorID) || '-') + (name ? ` ${name}` : '')
     const value = Deleted ? '(deleted)' : previewValue(Value) + (Session ? ' (locked)' : '')
     return [String(ModifyIndex), Time ?? '-', author, ...(hasFlags ? [String(Flags)] : []), value]
   })

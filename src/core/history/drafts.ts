@@ -9,7 +9,7 @@ import type { NotifyFormat } from '../../model/catalog/notify.ts'
 
 const BRIEF_CHARS_MAX = 160
 const BRIEF_SERVICES_MAX = 20
-const TEXTS = ['Output', 'CheckName', 'Reason', 'Author', 'TokenDescription'] as const
+const TEXTS = ['Output', 'CheckName', 'Reason', 'Author', 'TokenDescription', 'Identity'] as const
 
 /** In the order in which they are tried. */
 const FORMS = {

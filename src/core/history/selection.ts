@@ -2,14 +2,14 @@
 import { fold } from '../../base/text/text.ts'
 import type { HistoryRequest, StoredEvent } from '../../model/catalog/history.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
-import { maySeeCallers } from '../acl/callers.ts'
+import { maySeeCallers, maySeeCatalogIdentity } from '../acl/callers.ts'
 import { readScope } from '../acl/read-scope.ts'
 import type { Field, Fields } from '../filter/fields.ts'
 import { importedAuthorizer } from '../methods/catalog/imported.ts'
 
 const text: Field = { kind: 'text' }
 const TEXT_FIELDS =
-  'Type Node ServiceName Service ServiceID Address CheckID CheckName Status Previous Output Cause AccessorID CallerAddress Author Reason'
+  'Type Node ServiceName Service ServiceID Address CheckID CheckName Status Previous Output Cause AccessorID Identity CallerAddress Author Reason'
 
 /** What a filter expression can test. `Service` is short for `ServiceName`. */
 export const EVENT_FIELDS: Fields = {
@@ -66,6 +66,7 @@ export function eventSelector(selection: Selection, own: Authorizer): (event: St
       Services,
       Instances: event.Instances.filter(([name]) => mayReadService(name)),
       ...(!seesTokens && { TokenDescription: '' }),
+      ...(event.Identity !== '' && !maySeeCatalogIdentity(own, event) && { Identity: '' }),
       ...(!seesCallers && { AccessorID: '', CallerAddress: '', ReportedBy: '' }),
     }
   }

@@ -183,5 +183,16 @@ function approximateBytes(event: StoredEvent): number {
   const services = Services.reduce((sum, name) => sum + name.length + 10, 0)
   const instances = event.Instances.reduce((sum, [name, id]) => sum + name.length + id.length + 8, 0)
   const tags = event.Tags.reduce((sum, tag) => sum + tag.length + 3, 0)
-  return 64 + tags + names + Address.length + AccessorID.length + Output.length + Reason.length + services + instances
+  return (
+    64 +
+    tags +
+    names +
+    Address.length +
+    AccessorID.length +
+    event.Identity.length +
+    Output.length +
+    Reason.length +
+    services +
+    instances
+  )
 }

@@ -12,6 +12,8 @@ export interface Identity {
   selectable: Fields
   /** The variables for `${…}` in bind names. */
   names: Record<string, string>
+  /** A JWT's claim `sub`, which rules see only if it is mapped. */
+  subject?: string
 }
 
 /** A JWT's claims, by their mapped names. */
@@ -52,10 +54,16 @@ const IAM_ENTITY: Fields = {
 }
 
 /** A mapped claim that the JWT lacks is absent for selectors, and empty in bind names. */
-export function identityOfClaims(config: TokenConfig, { values, lists }: Claims): Identity {
+export function identityOfClaims(config: TokenConfig, { values, lists }: Claims, sub?: unknown): Identity {
   const blank = Object.values(config.ClaimMappings).map((name) => [name, ''])
   const variables = [...blank, ...Object.entries(values)].map(([name, each]) => [`value.${name}`, each])
-  return { row: { value: values, list: lists }, selectable: CLAIMS, names: Object.fromEntries(variables) }
+  const names = Object.fromEntries(variables)
+  return {
+    row: { value: values, list: lists },
+    selectable: CLAIMS,
+    names,
+    ...(typeof sub === 'string' && { subject: sub }),
+  }
 }
 
 export function identityOfAccount(account: ServiceAccount): Identity {

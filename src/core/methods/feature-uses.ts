@@ -173,6 +173,9 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'unsynced-causes': {},
   'template-conditions': { 'prepared-queries': queryUse },
   'session-creators': {},
+  'login-identities': {
+    'acl-tokens': ({ LoginIdentity }) => (LoginIdentity ? { feature: 'login-identities' } : undefined),
+  },
   'check-updates': {},
   'acl-cas': {},
 }

@@ -101,6 +101,8 @@ export const aclToken = plainStruct('ACLToken', {
   Rules: skipJson(string),
   Local: always(boolean),
   AuthMethod: string,
+  /** Who has logged in (core/login/login-identity.ts). Only a login sets it. Read it with `loginIdentityOf`. */
+  LoginIdentity: sparse(skipJson(string)),
   ExpirationTime: pointer(time),
   ExpirationTTL: nanos,
   CreateTime: always(time),
@@ -109,7 +111,20 @@ export const aclToken = plainStruct('ACLToken', {
 })
 export interface AclToken extends Infer<typeof aclToken> {}
 
-export const aclTokenListed = plainStruct('ACLTokenListStub', omit(aclToken.fields, 'Type', 'Rules', 'ExpirationTTL'))
+/** An earlier release stores any field that it does not know, also for a token that no login has created. */
+export function loginIdentityOf(token: AclToken | undefined): string | undefined {
+  return (token?.AuthMethod && token.LoginIdentity) || undefined
+}
+
+/** Replaces any identity that the token has, such as one from a request. */
+export function withLoginIdentity({ LoginIdentity: _, ...token }: AclToken, identity: string | undefined): AclToken {
+  return identity === undefined ? token : { ...token, LoginIdentity: identity }
+}
+
+export const aclTokenListed = plainStruct(
+  'ACLTokenListStub',
+  omit(aclToken.fields, 'Type', 'Rules', 'ExpirationTTL', 'LoginIdentity'),
+)
 
 export const aclPolicy = plainStruct('ACLPolicy', {
   ID: always(string),

@@ -41,7 +41,8 @@ export function roleHash(role: AclRole): Uint8Array {
 // Compile-time check that no field is overlooked. A new field must be hashed above as Consul hashes it, or be excluded
 // on purpose; either way, list it below.
 type NotHashed = 'ID' | 'Hash' | 'CreateIndex' | 'ModifyIndex'
-type TokenIdentity = 'AccessorID' | 'SecretID' | 'AuthMethod' | 'ExpirationTime' | 'ExpirationTTL' | 'CreateTime'
+type TokenIdentity =
+  'AccessorID' | 'SecretID' | 'AuthMethod' | 'LoginIdentity' | 'ExpirationTime' | 'ExpirationTTL' | 'CreateTime'
 true satisfies Covers<
   AclToken,
   'Name' | 'Description' | 'Type' | 'Rules' | 'Local' | GrantKind | TokenIdentity | NotHashed

@@ -26,6 +26,8 @@ export interface StoredDrain extends DrainTarget {
   Author: string
   /** The token of the request; "" without ACLs, and in a list for a token that may not see it. */
   AccessorID: string
+  /** Who had logged in for that token. Absent for other tokens, and in a list for a token that may not see it. */
+  Identity?: string
   StartedAt: WallMs
   /** 0 if it lasts until it is stopped. */
   EndsAt: WallMs

@@ -73,12 +73,20 @@ export function detailsOf(event: HistoryEvent): string {
   return parts.filter(Boolean).join('; ')
 }
 
-function requesterOf({ Cause, AccessorID, TokenDescription, CallerAddress, ReportedBy }: HistoryEvent): string {
+function requesterOf({
+  Cause,
+  AccessorID,
+  Identity,
+  TokenDescription,
+  CallerAddress,
+  ReportedBy,
+}: HistoryEvent): string {
   // For other causes the token is just the agent's own.
   if (Cause !== 'request' && Cause !== 'unknown' && Cause !== '') return ''
   const parts = [
+    Identity && `by ${Identity}`,
     AccessorID && `with token ${AccessorID}`,
-    TokenDescription && `("${TokenDescription}")`,
+    !Identity && TokenDescription && `("${TokenDescription}")`,
     CallerAddress && `from ${CallerAddress}`,
     ReportedBy && "according to the node's agent",
   ]

@@ -77,6 +77,8 @@ export interface StoredEvent extends EventPosition, EventFields {
   /** For a check or drain of a whole node: the instances that it affects. Only filters use them. */
   Instances: readonly (readonly [service: string, id: string])[]
   Tags: readonly string[]
+  /** Who had logged in for the token `AccessorID`. */
+  Identity: string
 }
 
 /** An event in the HTTP API and in notifications, with RFC 3339 times. */
@@ -86,6 +88,8 @@ export interface HistoryEvent extends EventFields {
   Since: string | null
   /** The tags that were added or removed, or those of an instance that was registered or deregistered. */
   Tags?: readonly string[]
+  /** Who had logged in for the token of the request. Absent for other tokens, and if the reader may not see it. */
+  Identity?: string
 }
 
 /** Files store the fields in this order, so a new field goes at the end. */
@@ -118,6 +122,7 @@ export const NO_EVENT: StoredEvent = {
   PeerName: '',
   Instances: [],
   Tags: [],
+  Identity: '',
 }
 
 /** Behind all events of an index. A gap has this position, at the last index that it covers. */
@@ -140,7 +145,7 @@ export function parseEventId(id: string): EventPosition | undefined {
 }
 
 export function publicEvent(event: StoredEvent): HistoryEvent {
-  const { Index: _index, Position: _position, Instances: _instances, Time, Since, Tags, ...fields } = event
+  const { Index: _index, Position: _position, Instances: _instances, Time, Since, Tags, Identity, ...fields } = event
   const since = Since === 0 ? null : new Date(Since).toISOString()
   return {
     ID: eventId(event),
@@ -148,6 +153,7 @@ export function publicEvent(event: StoredEvent): HistoryEvent {
     ...fields,
     Since: since,
     ...(Tags.length > 0 && { Tags }),
+    ...(Identity !== '' && { Identity }),
   }
 }
 

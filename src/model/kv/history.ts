@@ -10,6 +10,8 @@ export interface KeyVersion extends Omit<DirEntry, 'ExpiresAt' | 'Deadline'> {
   Time: WallMs
   /** The token that made the change; "" without ACLs, for the leader's own changes, and if unknown. */
   AccessorID: string
+  /** Who had logged in for that token. Replies have it only after `withVisibleAuthors`. */
+  Identity?: string
 }
 
 /** A point in the past: the state after the Raft index `Index`, or else after all changes up to `Time`. */

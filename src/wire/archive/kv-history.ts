@@ -23,6 +23,8 @@ const PRESENT = 4
 const PURGE = 8
 const ABSENT_FIELDS = 8
 const PRESENT_FIELDS = 13
+/** The identities of the change and of the previous one follow, if there is any. */
+const IDENTITY_FIELDS = 2
 
 interface Settings {
   SavedAt: number
@@ -109,7 +111,8 @@ function loadSettings(history: History, { SavedAt, RulesIndex, Time, Rules, Form
 }
 
 function writeRecord(w: Writer, { key, change, previous, before, purge }: HistoryRecord): void {
-  w.arrayHeader(before === undefined ? ABSENT_FIELDS : PRESENT_FIELDS)
+  const isNamed = change.identity !== undefined || previous.identity !== undefined
+  w.arrayHeader((before === undefined ? ABSENT_FIELDS : PRESENT_FIELDS) + (isNamed ? IDENTITY_FIELDS : 0))
   w.text(textFromByteKey(key))
   w.int(
     (change.timed ? TIMED : 0) |
@@ -122,12 +125,14 @@ function writeRecord(w: Writer, { key, change, previous, before, purge }: Histor
     w.int(time)
     w.text(accessor)
   }
-  if (before === undefined) return
-  w.int(before.CreateIndex)
-  w.int(before.LockIndex)
-  w.bigint(before.Flags)
-  w.text(before.Session)
-  w.bytes(before.Value)
+  if (before !== undefined) {
+    w.int(before.CreateIndex)
+    w.int(before.LockIndex)
+    w.bigint(before.Flags)
+    w.text(before.Session)
+    w.bytes(before.Value)
+  }
+  if (isNamed) for (const { identity = '' } of [change, previous]) w.text(identity)
 }
 
 function readRecord(r: Reader): HistoryRecord {
@@ -146,6 +151,14 @@ function readRecord(r: Reader): HistoryRecord {
     bits & PRESENT
       ? { CreateIndex: r.int(), LockIndex: r.int(), Flags: u64.read(r), Session: r.text(), Value: r.bytes() }
       : undefined
-  for (let read = before === undefined ? ABSENT_FIELDS : PRESENT_FIELDS; read < fields; read++) r.skip()
+  let read = before === undefined ? ABSENT_FIELDS : PRESENT_FIELDS
+  if (fields >= read + IDENTITY_FIELDS) {
+    for (const each of [change, previous]) {
+      const identity = r.text()
+      if (identity !== '') each.identity = identity
+    }
+    read += IDENTITY_FIELDS
+  }
+  for (; read < fields; read++) r.skip()
   return { key, change, previous, before, purge: (bits & PURGE) !== 0 }
 }

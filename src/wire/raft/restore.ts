@@ -21,10 +21,17 @@ const ARRAY_32_BYTES = 5
 /** A run ends with the operation that takes it past this size. */
 const RUN_BYTES = 256 * 1024
 
-const header = struct<{ Prefix: string; Time: number; AccessorID: string; Write?: Uint8Array | null }>({
+const header = struct<{
+  Prefix: string
+  Time: number
+  AccessorID: string
+  Identity?: string
+  Write?: Uint8Array | null
+}>({
   Prefix: text,
   Time: int,
   AccessorID: text,
+  Identity: sparse(text),
   Write: sparse(bytes),
 })
 const operation = struct<{ KV: RestoreOp }>({
@@ -67,7 +74,13 @@ export function encodeRestore({ body, stamp, write }: RestoreCommand): Uint8Arra
   const identity = write && { Write: encodeWith((w) => writeLoggedWrite(w, write)) }
   const w = new Writer()
   w.append(START)
-  header.write(w, { Prefix: body.Prefix, Time: stamp?.time ?? 0, AccessorID: stamp?.accessor ?? '', ...identity })
+  header.write(w, {
+    Prefix: body.Prefix,
+    Time: stamp?.time ?? 0,
+    AccessorID: stamp?.accessor ?? '',
+    Identity: stamp?.identity,
+    ...identity,
+  })
   w.append(OPS)
   w.byte(ARRAY_32)
   for (const shift of [24, 16, 8, 0]) w.byte((body.Count >>> shift) & 0xff)
@@ -81,7 +94,7 @@ export function isRestore(data: Uint8Array): boolean {
 /** @throws MsgpackError if the start is malformed. The operations are decoded when they are iterated */
 export function decodeRestore([first, ...rest]: readonly Uint8Array[]): RestoreCommand {
   const r = new Reader(first!, START.length)
-  const { Prefix, Time, AccessorID, Write } = header.read(r)
+  const { Prefix, Time, AccessorID, Identity, Write } = header.read(r)
   // The reader would expect the array's elements in the same piece.
   const array = r.key(OPS) ? first!.subarray(r.at) : undefined
   if (array?.[0] !== ARRAY_32 || array.length < ARRAY_32_BYTES) {
@@ -89,7 +102,7 @@ export function decodeRestore([first, ...rest]: readonly Uint8Array[]): RestoreC
   }
   const Count = new DataView(array.buffer, array.byteOffset).getUint32(1)
   const Runs = [array.subarray(ARRAY_32_BYTES), ...rest].filter(({ length }) => length > 0).map(runOf)
-  const stamp: Stamp = { time: Time, accessor: AccessorID }
+  const stamp: Stamp = { time: Time, accessor: AccessorID, ...(Identity && { identity: Identity }) }
   const write = Write ? readLoggedWrite(new Reader(Write)) : undefined
   return { type: 'KVRestore', body: { Prefix, Count, Runs }, ...(Time > 0 && { stamp }), ...(write && { write }) }
 }

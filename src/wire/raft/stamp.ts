@@ -11,16 +11,19 @@ const MARKER = 0xc1
 const FIELD_COUNT = 3
 /** With the origin's cause, accessor ID and address, and the name of a new leader. Each may be empty. */
 const LONG_FIELD_COUNT = 7
+/** With the identity of a login. */
+const NAMED_FIELD_COUNT = 8
 
-export function writeStamp(w: Writer, { time, accessor, devRetention, origin, leader }: Stamp): void {
-  const isLong = origin !== undefined || leader !== undefined
+export function writeStamp(w: Writer, { time, accessor, devRetention, origin, leader, identity }: Stamp): void {
+  const isLong = origin !== undefined || leader !== undefined || identity !== undefined
   w.byte(MARKER)
-  w.arrayHeader(isLong ? LONG_FIELD_COUNT : FIELD_COUNT)
+  w.arrayHeader(identity !== undefined ? NAMED_FIELD_COUNT : isLong ? LONG_FIELD_COUNT : FIELD_COUNT)
   w.int(Math.floor(time))
   w.text(accessor)
   if (devRetention === undefined) w.nil()
   else w.int(devRetention)
   if (isLong) for (const text of [origin?.Cause, origin?.AccessorID, origin?.Address, leader]) w.text(text ?? '')
+  if (identity !== undefined) w.text(identity)
 }
 
 /**
@@ -43,7 +46,9 @@ export function readStamp(data: Uint8Array, r: Reader): Stamp | undefined {
       if (origin.Cause !== '') stamp.origin = { ...origin, Cause: origin.Cause }
       if (leader !== '') stamp.leader = leader
     }
-    for (let field = isLong ? LONG_FIELD_COUNT : FIELD_COUNT; field < count; field++) r.skip()
+    const identity = count >= NAMED_FIELD_COUNT ? r.text() : ''
+    if (identity !== '') stamp.identity = identity
+    for (let field = isLong ? NAMED_FIELD_COUNT : FIELD_COUNT; field < count; field++) r.skip()
     return stamp
   } catch (error) {
     if (error instanceof MsgpackError) return undefined

@@ -9,12 +9,12 @@ import type {
   ListedDrain,
   StoredDrain,
 } from '../../model/catalog/drain.ts'
-import { bool, type Codec, filled, int, list, struct, text, WRITE_REQUEST } from '../schema.ts'
+import { bool, type Codec, filled, int, list, sparse, struct, text, WRITE_REQUEST } from '../schema.ts'
 import { type Consistency, QUERY_META, QUERY_OPTIONS, TO_DATACENTER } from './query.ts'
 
 const listOf = <T>(element: Codec<T>) => filled(list(element), (): T[] => [])
 const COMMON = { Node: text, ServiceID: text, ServiceName: text, Reason: text, Author: text }
-const STORED = { ...COMMON, ID: text, AccessorID: text, StartedAt: int, EndsAt: int }
+const STORED = { ...COMMON, ID: text, AccessorID: text, Identity: sparse(text), StartedAt: int, EndsAt: int }
 const stored = listOf(struct<StoredDrain>(STORED))
 const listed = listOf(struct<ListedDrain>({ ...STORED, Registered: bool }))
 

@@ -49,6 +49,7 @@ export const keyVersion = struct<KeyVersion>({
   Deleted: bool,
   Time: int,
   AccessorID: text,
+  Identity: sparse(text),
 })
 
 export const historyGone = pointer(struct<HistoryGone>({ Reason: text, OldestIndex: int, OldestTime: int }))

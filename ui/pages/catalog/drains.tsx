@@ -141,6 +141,7 @@ function DrainNotice({ datacenter, drain }: { datacenter: string; drain: Drain }
         facts={[
           [texts.reason, Reason],
           [texts.by, Author],
+          [texts.login, drain.Identity],
           [texts.token, AccessorID],
           [texts.since, <RelativeTime time={StartedAt} />],
           [texts.duration, EndsAt === null ? texts.durations[''] : <RelativeTime time={EndsAt} soon={texts.soon} />],

@@ -115,7 +115,10 @@ function Row({ datacenter, event, phase }: EventProps & { datacenter: string }) 
     Type.endsWith('-registered') && event.Address,
     Type.startsWith('instance-') && tags && texts.tags(tags),
     Reason && (Author ? `${Author}: ${Reason}` : Reason),
-    isRequested && AccessorID && texts.token(TokenDescription ? `${TokenDescription} (${AccessorID})` : AccessorID),
+    isRequested && event.Identity,
+    isRequested &&
+      AccessorID &&
+      texts.token(TokenDescription && !event.Identity ? `${TokenDescription} (${AccessorID})` : AccessorID),
     CallerAddress && texts.from(CallerAddress),
     event.ReportedBy && texts.reported,
     Services.length > 0 &&

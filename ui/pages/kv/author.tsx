@@ -1,6 +1,6 @@
 /** Who made a change, and when. */
 import type { KVVersion } from '../../../src/api/index.ts'
-import { type Column, RelativeTime } from '../../components/kit/index.ts'
+import { Badge, type Column, RelativeTime } from '../../components/kit/index.ts'
 import { useRequest } from '../../components/use-request.ts'
 import { usePermission } from '../../permissions.ts'
 import { linkTo } from '../../router.ts'
@@ -11,11 +11,13 @@ import { useHistoryTexts } from './history-texts.ts'
 const LOOKUPS_MAX = 20
 const SHORT_ID_CHARS = 8
 
-/** The columns for time and author. Descriptions of tokens need `acl:read`. */
+/** The columns for time and author. A login is shown by its identity. Descriptions of other tokens need `acl:read`. */
 export function useChangeColumns(datacenter: string, versions: readonly KVVersion[]): (Column<KVVersion> | false)[] {
   const texts = useHistoryTexts()
   const mayRead = usePermission(datacenter, 'acl', 'read')
-  const ids = [...new Set(versions.map(({ AccessorID }) => AccessorID))].filter(Boolean).slice(0, LOOKUPS_MAX)
+  const ids = [...new Set(versions.map(({ AccessorID, Identity }) => (Identity ? '' : AccessorID)))]
+    .filter(Boolean)
+    .slice(0, LOOKUPS_MAX)
   const names = useRequest(
     mayRead ? datacenter : undefined,
     async (signal) => {
@@ -30,8 +32,10 @@ export function useChangeColumns(datacenter: string, versions: readonly KVVersio
     },
     [ids.toSorted().join()],
   ).value
-  const author = ({ AccessorID: id, Time }: KVVersion) => {
+  const author = ({ AccessorID: id, Identity, Time }: KVVersion) => {
     if (id === '') return <span class="quiet">{Time === null ? texts.unknown : texts.system}</span>
+    // A badge, which no token's description can imitate.
+    if (Identity) return <Badge title={`${Identity} (${id})`}>{Identity}</Badge>
     const Tag = names?.has(id) ? 'a' : 'span'
     return (
       <Tag
@@ -47,6 +51,6 @@ export function useChangeColumns(datacenter: string, versions: readonly KVVersio
     Time ? <RelativeTime time={Time} /> : <span class="quiet">{texts.unknown}</span>
   return [
     { id: 'Time', header: texts.time, width: '9.5rem', cell: time },
-    ids.length > 0 && { id: 'Author', header: texts.author, cell: author },
+    versions.some(({ AccessorID }) => AccessorID !== '') && { id: 'Author', header: texts.author, cell: author },
   ]
 }

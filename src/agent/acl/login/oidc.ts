@@ -154,7 +154,7 @@ export function codeFlow(
         const claims = await verify(idToken, authRequest.nonce, now)
         const all = { ...claims, ...(await userInfo(accessToken, claims.sub)) }
         if (config.VerboseOIDCLogging) log.debug('OIDC provider response', { claims: JSON.stringify(all) })
-        return identityOfClaims(config, claimsFrom(all, config))
+        return identityOfClaims(config, claimsFrom(all, config), claims.sub)
       } catch (error) {
         throw refused(`Token verification failed: ${messageOf(error)}`)
       }

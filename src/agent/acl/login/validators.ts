@@ -202,7 +202,8 @@ function jwtValidator(config: TokenConfig, verify: (bearer: string) => Promise<P
   return {
     async identify(bearer) {
       if (bearer === '') throw refused('missing jwt')
-      return identityOfClaims(config, claimsFrom(await verify(withoutWhitespace(bearer)), config))
+      const payload = await verify(withoutWhitespace(bearer))
+      return identityOfClaims(config, claimsFrom(payload, config), payload.sub)
     },
   }
 }

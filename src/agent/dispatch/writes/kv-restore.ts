@@ -8,12 +8,13 @@ import { requirePermission } from '../../../core/acl/denied.ts'
 import { NOT_RESTORED, planRestore } from '../../../core/methods/kv/history.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
+import { loginIdentityOf } from '../../../model/acl/acl.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { KeyRestoreReply, KeyRestoreRequest } from '../../../model/kv/history.ts'
 import type { CallContext } from '../../../model/rpc.ts'
 import { RestoreEncoder } from '../../../wire/raft/restore.ts'
-import { type Authorize, sameAccess } from '../../acl/resolved-token.ts'
+import { type Authorize, sameAccess, tokenOfAuthorizer } from '../../acl/resolved-token.ts'
 import type { Replica } from '../../raft/replica.ts'
 
 /** Every server holds the whole command in memory, and Consul's limit on a record of a snapshot must hold it too. */
@@ -64,7 +65,12 @@ export function makeKvRestores({ host, store, replica, authorize }: KvRestoresDe
       const { reply, body } = await plan(args, authorizer)
       if (body === undefined || body.Count === 0 || reply.Gone !== null || reply.Conflict !== '') return reply
       if (!sameAccess(authorizer, await authorize(args.Token))) continue
-      const stamp = { time: Math.floor(host.date()), accessor: authorizer.accessor ?? '' }
+      const identity = loginIdentityOf(tokenOfAuthorizer(authorizer))
+      const stamp = {
+        time: Math.floor(host.date()),
+        accessor: authorizer.accessor ?? '',
+        ...(identity && { identity }),
+      }
       const { index, result } = await replica.propose({ type: 'KVRestore', body, stamp }, undefined, {
         ...context,
         reply,

@@ -21,6 +21,7 @@ import type { Checked, Env, Proposal, Write } from '../../../core/methods/table.
 import type { Store } from '../../../core/store/store.ts'
 import { Admission, type Leave } from '../../../host/admission.ts'
 import type { Host } from '../../../host/host.ts'
+import { loginIdentityOf } from '../../../model/acl/acl.ts'
 import { reportedOrigin, type WithOrigin } from '../../../model/catalog/origin.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError, kindFromText, refused } from '../../../model/errors.ts'
@@ -236,8 +237,10 @@ export class LocalWrites {
     const [proposedAt, usedBefore] = [host.now(), this.#window.used - weight]
     const { writeId, signal } = context
     const { Origin } = args as WithOrigin
+    const identity = loginIdentityOf(tokenOfAuthorizer(authorizer))
+    const command = identity === undefined ? proposal.command : { ...proposal.command, identity }
     const outcome = replica.propose(
-      Origin === undefined ? proposal.command : { ...proposal.command, origin: reportedOrigin(Origin) },
+      Origin === undefined ? command : { ...command, origin: reportedOrigin(Origin) },
       authorizer.accessor,
       writeId && { writeId, signal, reply: proposal.done },
     )

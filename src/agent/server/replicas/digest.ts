@@ -33,6 +33,8 @@ type Compared<T extends TableName> = (row: Tables[T], txn: ReadTxn) => object | 
 
 /** Consul's snapshots omit the locality of a node. */
 const ofNode = (row: Tables['nodes']) => ({ ...row, Locality: undefined })
+/** Consul's snapshots omit it, and replication brings it into datacenters with servers of Consul. */
+const ofToken = (row: Tables['acl-tokens']) => ({ ...row, LoginIdentity: undefined })
 /** An instance may spell its node's name in another case, which Consul's snapshots lose. */
 const ofService = (row: Tables['services']) => ({ ...row, Node: fold(row.Node) })
 
@@ -47,6 +49,7 @@ function hasWildcard({ GatewayKind, Gateway }: Tables['gateway-services'], txn: 
 /** The tables of which only a part is compared. */
 const PARTS: { [T in TableName]?: Compared<T> } = {
   nodes: ofNode,
+  'acl-tokens': ofToken,
   'imported-nodes': ofNode,
   services: ofService,
   'imported-services': ofService,

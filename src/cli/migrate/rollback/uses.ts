@@ -45,6 +45,7 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'unsynced-causes': NEGOTIATED,
   'template-conditions': { stored: 'this Consul may be unable to load them, so delete them' },
   'session-creators': { notStored: 'Consul drops the field, and the sessions keep working' },
+  'login-identities': { stored: 'Consul drops them, and the tokens keep working' },
   'check-updates': NEGOTIATED,
   'acl-cas': IN_REQUESTS,
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Slices } from '../../../base/slices.ts'
-import type { AclAuthMethod, AclBindingRule, AclToken } from '../../../model/acl/acl.ts'
+import { type AclAuthMethod, type AclBindingRule, type AclToken, withLoginIdentity } from '../../../model/acl/acl.ts'
 import { EMPTY_TOKEN } from '../../../model/acl/empty-token.ts'
 import { tokenHash } from '../../../model/acl/hash.ts'
 import type { Command } from '../../../model/command.ts'
@@ -12,6 +12,7 @@ import { ConsulError } from '../../../model/errors.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { bindingsFor, matchingRules } from '../../login/bindings.ts'
 import type { Identity } from '../../login/identity.ts'
+import { loginIdentity } from '../../login/login-identity.ts'
 import { tokenName } from '../../login/token-name.ts'
 import { policyByName, roleByName } from '../../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
@@ -58,7 +59,11 @@ export function loginCommand(
     ExpirationTTL: method.MaxTokenTTL,
   }
   requireFeature(env, tokenUse(draft), NO_PERMISSIONS)
-  const token = completedToken(txn, draft, env)
+  const isRecorded = env.featureRefusal?.({ feature: 'login-identities' }) === undefined
+  const token = withLoginIdentity(
+    completedToken(txn, draft, env),
+    isRecorded ? loginIdentity(method, identity) : undefined,
+  )
   // A role or policy may be deleted before the command is applied. A token left without any permission is rejected.
   const options = { CAS: false, AllowMissingLinks: true, ProhibitUnprivileged: true, FromReplication: false }
   return { type: 'ACLTokenSet', body: { ...options, Tokens: [{ ...token, Hash: tokenHash(token) }] } }

@@ -8,7 +8,14 @@ import { quoteGo } from '../../../base/go/quote.ts'
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import { NANOS_PER_MS, NANOS_PER_SECOND, type Nanos, type WallMs } from '../../../base/text/units.ts'
 import { uuidError } from '../../../base/uuid.ts'
-import { type AclPolicy, type AclToken, ANONYMOUS_TOKEN_ID, ROOT_SECRETS } from '../../../model/acl/acl.ts'
+import {
+  type AclPolicy,
+  type AclToken,
+  ANONYMOUS_TOKEN_ID,
+  loginIdentityOf,
+  ROOT_SECRETS,
+  withLoginIdentity,
+} from '../../../model/acl/acl.ts'
 import { policyHash, tokenHash } from '../../../model/acl/hash.ts'
 import type { AclTokenListed, AclTokenListRequest, ExpandedToken } from '../../../model/acl/methods.ts'
 import { variableOf } from '../../../model/acl/templates.ts'
@@ -248,7 +255,7 @@ export function completedToken(txn: ReadTxn, requested: AclToken, env: Env): Acl
   const { now } = env
   const ExpirationTime = expiration(requested, now)
   return normalizeToken(txn, {
-    ...requested,
+    ...withLoginIdentity(requested, undefined),
     AccessorID,
     SecretID,
     CreateTime: timeOf(now),
@@ -280,7 +287,13 @@ function changedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
     throw refused(`Cannot change expiration time of ${AccessorID}`)
   }
   const { SecretID, AuthMethod, ExpirationTime, CreateTime } = before
-  return normalizeToken(txn, { ...requested, SecretID, AuthMethod, ExpirationTime, CreateTime })
+  return normalizeToken(txn, {
+    ...withLoginIdentity(requested, loginIdentityOf(before)),
+    SecretID,
+    AuthMethod,
+    ExpirationTime,
+    CreateTime,
+  })
 }
 
 function normalizeToken(txn: ReadTxn, token: AclToken): AclToken {
@@ -352,6 +365,6 @@ function filterOf(args: AclTokenListRequest): (token: AclToken) => boolean {
 }
 
 function tokenListEntry(token: AclToken, showSecrets: boolean): AclTokenListed {
-  const { Type: _type, Rules: _rules, ExpirationTTL: _ttl, ...rest } = token
+  const { Type: _type, Rules: _rules, ExpirationTTL: _ttl, LoginIdentity: _identity, ...rest } = token
   return showSecrets ? rest : { ...rest, SecretID: HIDDEN }
 }

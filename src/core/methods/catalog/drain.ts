@@ -6,6 +6,7 @@
 import { DRAINS_MAX } from '../../../base/limits/table.ts'
 import { drain as runToEnd, SliceCounter } from '../../../base/slices.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
+import { loginIdentityOf } from '../../../model/acl/acl.ts'
 import {
   type DrainOrder,
   type DrainTarget,
@@ -18,8 +19,9 @@ import {
 import type { Command } from '../../../model/command.ts'
 import { NO_TXN_OP, type TxnOp } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
-import { maySeeCallers } from '../../acl/callers.ts'
+import { maySeeCallers, maySeeCatalogIdentity } from '../../acl/callers.ts'
 import { untracked } from '../../acl/denial-tracker.ts'
+import { tokenByAccessor } from '../../store/acl/acl.ts'
 import {
   checksOfDrain,
   drainsOf,
@@ -33,7 +35,7 @@ import type { ReadTxn } from '../../store/engine/rows.ts'
 import { fold, nodeKey, nodePrefix, serviceKey, serviceNamePrefix } from '../../store/engine/tables.ts'
 import { systemMetadataIndex } from '../../store/system-metadata.ts'
 import { denied, refused, requirePermission } from '../errors.ts'
-import { type MethodTable, sliced } from '../table.ts'
+import { type Env, type MethodTable, sliced } from '../table.ts'
 import { authorizeNode, authorizeStoredService } from './acl.ts'
 import { limitName } from './repetition-limits.ts'
 import { storedNodeName } from './visibility.ts'
@@ -49,7 +51,14 @@ export const drainMethods = {
       const { Reason, Author, Duration, Force } = args
       const StartedAt = Math.floor(env.now)
       const EndsAt = Duration === 0 ? 0 : StartedAt + Math.ceil(Duration / NANOS_PER_MS)
-      const common = { Reason, Author, AccessorID: authorizer.accessor ?? '', StartedAt, EndsAt }
+      const common = {
+        Reason,
+        Author,
+        AccessorID: authorizer.accessor ?? '',
+        ...callerIdentity(txn, authorizer, env),
+        StartedAt,
+        EndsAt,
+      }
       const targets = selectTargets(txn, args, authorizer)
       const Start = targets.map((target) => apart(txn, { ID: args.DryRun ? '' : env.uuid(), ...target, ...common }))
       if (Start.length > 0 && !args.DryRun) {
@@ -94,6 +103,7 @@ export const drainMethods = {
       if (slice.full()) yield
       if (ServiceName !== '' && fold(drain.ServiceName) !== fold(ServiceName)) continue
       const listed = { ...drain, AccessorID: seesCallers ? drain.AccessorID : '', Registered: isInEffect(txn, drain) }
+      if (drain.Identity && !maySeeCatalogIdentity(untracked(authorizer), drain)) delete listed.Identity
       if (mayRead(drain, authorizer)) Drains.push(listed)
       else if (isForAgent && authorizer.allowed('node', 'write', drain.Node))
         Drains.push({ ...listed, Reason: HIDDEN_REASON, Author: '' })
@@ -124,6 +134,12 @@ function renews(drain: StoredDrain, other: StoredDrain): boolean {
   const endOf = ({ EndsAt }: StoredDrain) => EndsAt || Number.POSITIVE_INFINITY
   const isSameAuthor = drain.Author === other.Author || drain.Author === unnumberedAuthor(other.Author)
   return isSameAuthor && drain.Reason === other.Reason && (drain.Author !== '' || endOf(drain) >= endOf(other))
+}
+
+/** A server without the feature would store the drain without it, and so differ from the others. */
+function callerIdentity(txn: ReadTxn, { accessor }: Authorizer, env: Env): Pick<StoredDrain, 'Identity'> {
+  const Identity = accessor && loginIdentityOf(tokenByAccessor(txn, accessor))
+  return Identity && env.featureRefusal?.({ feature: 'login-identities' }) === undefined ? { Identity } : {}
 }
 
 /** The operations repeat the deletion of the checks, for a server that does not know drains. */

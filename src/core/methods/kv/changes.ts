@@ -6,6 +6,7 @@ import { historyIndex } from '../../store/kv-history/reads.ts'
 import { requirePermission } from '../errors.ts'
 import { type MethodTable, neverCompared, sliced } from '../table.ts'
 import { readable } from './kv.ts'
+import { withVisibleAuthors } from './version-authors.ts'
 
 const CHANGES_MAX = 10_000
 
@@ -36,7 +37,11 @@ export function kvChangesMethods(settings: ChangesSettings = {}): Pick<MethodTab
       const batch = yield* changesAfter(txn, Key, after, limit, readable(authorizer))
       // A query that blocks on `After` returns exactly if there is something to report.
       const isNews = batch.Changes !== null || batch.Gone !== null
-      return { ...batch, Index: isNews ? Math.max(after.index + 1, batch.Through, 2) : after.index }
+      return {
+        ...batch,
+        Changes: withVisibleAuthors(batch.Changes, authorizer),
+        Index: isNews ? Math.max(after.index + 1, batch.Through, 2) : after.index,
+      }
     }),
   })
 }

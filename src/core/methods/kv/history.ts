@@ -39,6 +39,7 @@ import { exclusionsIn } from '../../store/kv-history/retention.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type Env, type MethodTable, neverCompared, sliced } from '../table.ts'
 import { readable } from './kv.ts'
+import { withVisibleAuthors } from './version-authors.ts'
 
 const ALL = Number.POSITIVE_INFINITY
 
@@ -50,7 +51,7 @@ export function treeHistoryMethods(listPolicy: boolean): Pick<MethodTable, 'KVS.
       const Index = Math.max(txn.tableIndex('kvs'), historyIndex(txn), droppedOfDeletedIndex(txn))
       const limit = Limit > 0 ? Math.min(Limit, DELETED_KEYS_MAX) : DELETED_KEYS_MAX
       const deletions = yield* deletedKeys(txn, Key, limit, readable(authorizer))
-      return { Index, Versions: deletions.length === 0 ? null : deletions }
+      return { Index, Versions: withVisibleAuthors(deletions, authorizer) }
     }),
 
     'KVS.GetAt': sliced<'KVS.GetAt'>(function* (txn, args, authorizer) {
@@ -74,7 +75,7 @@ export const kvHistoryMethods = neverCompared({
     const changed = Math.max(historyIndex(txn), droppedOfKeyIndex(txn, kvKey(Key)))
     const newest = (yield* keyVersions(txn, Key, ALL, 1))[0]?.ModifyIndex ?? txn.tableIndex('kvs')
     const versions = yield* keyVersions(txn, Key, Before > 0 ? Before : ALL, Limit > 0 ? Limit : ALL)
-    return { Index: Math.max(newest, changed), Versions: versions.length === 0 ? null : versions }
+    return { Index: Math.max(newest, changed), Versions: withVisibleAuthors(versions, authorizer) }
   }),
 
   'KVS.Restore': {

@@ -2,10 +2,12 @@
  * Derives the events of the history from a commit (docs/internals/history.md). Their number and order depend only on
  * the commit, so an event has the same ID on every server and after every replay of the log.
  */
+
 import { deepEqual } from '../../../base/data/deep-equal.ts'
 import { withoutSecretIds } from '../../../base/logging/secrets.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
 import type { WallMs } from '../../../base/text/units.ts'
+import { loginIdentityOf } from '../../../model/acl/acl.ts'
 import type { Node, ServiceRow } from '../../../model/catalog/catalog.ts'
 import type { StoredDrain } from '../../../model/catalog/drain.ts'
 import { drainCheckId, drainIdOf } from '../../../model/catalog/drain-check.ts'
@@ -164,8 +166,7 @@ class Derivation {
     if (before !== undefined)
       this.#explain(this.#instance('instance-deregistered', before, roleTags(before)), after && 'replaced')
     if (after === undefined) return
-    this.#instance('instance-registered', after, roleTags(after)).AccessorID =
-      this.#commit.command?.stamp?.accessor ?? ''
+    this.#setRequester(this.#instance('instance-registered', after, roleTags(after)))
   }
 
   #retag(before: ServiceRow, after: ServiceRow): void {
@@ -176,8 +177,7 @@ class Derivation {
 
   #tagEvents(type: EventType, row: ServiceRow, tags: string[]): void {
     const groups = tags.length > TAG_EVENTS_MAX ? [tags.slice(0, CHANGED_TAGS_MAX)] : tags.map((tag) => [tag])
-    for (const group of groups)
-      this.#instance(type, row, group).AccessorID = this.#commit.command?.stamp?.accessor ?? ''
+    for (const group of groups) this.#setRequester(this.#instance(type, row, group))
   }
 
   #instance(type: EventType, { Node, Service }: ServiceRow, tags: readonly string[]): StoredEvent {
@@ -241,7 +241,7 @@ class Derivation {
     const drain = drainHolding(this.#txn, check) ?? this.#ended?.get(drainIdOf(check.CheckID)!)
     event.Author = drain?.Author ?? ''
     event.Reason = this.#text(drain?.Reason ?? check.Notes, OUTPUT_CHARS_MAX)
-    if (event.Type === 'drain-started') this.#setToken(event, drain?.AccessorID ?? '')
+    if (event.Type === 'drain-started') this.#setToken(event, drain?.AccessorID ?? '', drain?.Identity)
   }
 
   #drain(before: SystemMetadata | undefined, after: SystemMetadata | undefined): void {
@@ -254,7 +254,7 @@ class Derivation {
     Object.assign(event, { ServiceName, ServiceID, Author, Reason: this.#text(Reason, OUTPUT_CHARS_MAX) })
     if (ServiceID === '') setAffected(event, this.#servicesOn(Node, ''))
     if (after === undefined) this.#explain(event)
-    else this.#setToken(event, AccessorID)
+    else this.#setToken(event, AccessorID, drain.Identity)
     this.#drains ??= new Map()
     this.#drains.set(`${event.Type} ${checkKey(Node, drainCheckId(ID))}`, event)
   }
@@ -298,11 +298,20 @@ class Derivation {
     return lapsedLeases.has(serviceKey(Node, ServiceID)) ? 'lease-expired' : cause
   }
 
-  /** The description is recorded too, since the token may be gone when someone reads the event. */
-  #setToken(event: StoredEvent, accessor: string): void {
-    const description = accessor === '' ? '' : (tokenByAccessor(this.#txn, accessor)?.Description ?? '')
+  #setRequester(event: StoredEvent): void {
+    const { accessor = '', identity = '' } = this.#commit.command?.stamp ?? {}
     event.AccessorID = accessor
-    event.TokenDescription = this.#text(description, DESCRIPTION_CHARS_MAX)
+    event.Identity = identity
+  }
+
+  /** The description and the identity are recorded too, since the token may be gone when someone reads the event. */
+  #setToken(event: StoredEvent, accessor: string, identity?: string): void {
+    const token = accessor === '' ? undefined : tokenByAccessor(this.#txn, accessor)
+    const stamp = this.#commit.command?.stamp
+    const stamped = stamp?.accessor === accessor ? stamp.identity : undefined
+    event.AccessorID = accessor
+    event.TokenDescription = this.#text(token?.Description ?? '', DESCRIPTION_CHARS_MAX)
+    event.Identity = identity ?? stamped ?? loginIdentityOf(token) ?? ''
   }
 
   #removals(): Removed {

@@ -103,7 +103,7 @@ function netChanges(changes: readonly Change[]): Map<string, NetChange> {
 function recordChange(history: History, index: Index, stamp: Stamp | undefined, key: string, change: NetChange): void {
   const before = change.before as DirEntry | undefined
   const after = change.after as DirEntry | undefined
-  if (before?.ModifyIndex !== after?.ModifyIndex) history.record(key, index, stamp?.accessor, before)
+  if (before?.ModifyIndex !== after?.ModifyIndex) history.record(key, index, stamp, before)
 }
 
 /** Like `recordChanges`, for changes that include bulk deletions. */
@@ -129,7 +129,7 @@ export function* recordInSlices(
     for (const entry of before.prefix('kvs', prefix)) {
       const key = kvKey(entry.Key)
       if (next < listed.length) yield* recordListed(key)
-      if (listed[next - 1] !== key) history.record(key, index, stamp?.accessor, entry)
+      if (listed[next - 1] !== key) history.record(key, index, stamp, entry)
       if (slice.full(WRITE_UNITS + rowUnits(entry.Value?.length))) yield
     }
   }

@@ -59,14 +59,20 @@ export class History implements HistoryView {
 
   /**
    * @param key a `byteKey`
-   * @param accessor undefined if the command had no stamp
+   * @param stamp undefined if the command had none
    */
-  record(key: string, index: Index, accessor: string | undefined, before: DirEntry | undefined): void {
+  record(
+    key: string,
+    index: Index,
+    stamp: Pick<Origin, 'accessor' | 'identity'> | undefined,
+    before: DirEntry | undefined,
+  ): void {
     const retention = this.retention!
     const rule = ruleFor(retention.rules, key)
     if (!isRecording(rule)) return
-    if (accessor === undefined) openGap(retention, 0, 0)
-    const change = { index, time: retention.time, timed: accessor !== undefined, accessor: accessor ?? '' }
+    if (stamp === undefined) openGap(retention, 0, 0)
+    const change: Origin = { index, time: retention.time, timed: stamp !== undefined, accessor: stamp?.accessor ?? '' }
+    if (stamp?.identity !== undefined) change.identity = stamp.identity
     const newest = this.versions.newest(key)
     const previous = newest === NONE ? unrecorded(before) : this.currentOrigin(newest)
     const bytes = this.append(rule, { key, change, previous, before, purge: false }, newest)
@@ -197,7 +203,9 @@ export class History implements HistoryView {
   }
 
   private count(rule: Rule, address: number, sign: 1 | -1): number {
-    const bytes = RECORD_BYTES + this.versions.key(address).length + this.versions.records.valueBytes(address)
+    const { records } = this.versions
+    const bytes =
+      RECORD_BYTES + this.versions.key(address).length + records.valueBytes(address) + records.identityChars(address)
     rule.records += sign
     rule.bytes += sign * bytes
     return bytes

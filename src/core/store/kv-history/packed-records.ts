@@ -2,7 +2,7 @@
  * The records of the KV history as bytes in an arena, so that millions of them cost the garbage collector nothing.
  *
  * Layout, in 32-bit words: the low halves of five 48-bit numbers (`Wide`); their high halves, the bits and the list
- * number; two accessor IDs; the value's length plus one (0 for null); five links (`Link`). Then, only if one of them is
+ * number; two authors; the value's length plus one (0 for null); five links (`Link`). Then, only if one of them is
  * set, flags, lock index and session; and the value, or the address of its first piece.
  *
  * The arena rounds a large allocation up by as much as a quarter, so a large value is cut into pieces that each fill a
@@ -20,6 +20,8 @@ export interface Origin {
   /** False if the command had no stamp, so that `time` only orders the change. */
   timed: boolean
   accessor: string
+  /** Who had logged in for that token. */
+  identity?: string
 }
 
 export type PastValue = Pick<DirEntry, 'Value' | 'Flags' | 'LockIndex' | 'Session' | 'CreateIndex'>
@@ -104,8 +106,8 @@ export class PackedRecords {
       (hasExtras ? EXTRAS : 0) |
       (purge ? PURGE : 0)
     u8[at + LIST_BYTE] = list
-    u32[word + ACCESSOR] = this.names.acquire(change.accessor)
-    u32[word + PREVIOUS_ACCESSOR] = this.names.acquire(previous.accessor)
+    u32[word + ACCESSOR] = this.names.acquire(change.accessor, change.identity)
+    u32[word + PREVIOUS_ACCESSOR] = this.names.acquire(previous.accessor, previous.identity)
     u32[word + LENGTH] = value === null ? 0 : length + 1
     if (hasExtras) {
       const extras = at + HEADER_BYTES
@@ -165,21 +167,30 @@ export class PackedRecords {
     this.arena.page(address).u8[this.arena.offset(address) + BITS_BYTE]! |= DROPPED
   }
 
+  /** The length of the change's identity, which counts as its size: each login may bring another. */
+  identityChars(address: number): number {
+    return this.names.identityAt(this.word(address, ACCESSOR))?.length ?? 0
+  }
+
   change(address: number): Origin {
+    const identity = this.names.identityAt(this.word(address, ACCESSOR))
     return {
       index: this.index(address),
       time: this.time(address),
       timed: this.has(address, TIMED),
       accessor: this.names.at(this.word(address, ACCESSOR)),
+      ...(identity !== undefined && { identity }),
     }
   }
 
   previous(address: number): Origin {
+    const identity = this.names.identityAt(this.word(address, PREVIOUS_ACCESSOR))
     return {
       index: this.wide(address, Wide.previousIndex),
       time: this.wide(address, Wide.previousTime),
       timed: this.has(address, PREVIOUS_TIMED),
       accessor: this.names.at(this.word(address, PREVIOUS_ACCESSOR)),
+      ...(identity !== undefined && { identity }),
     }
   }
 
@@ -289,10 +300,15 @@ function allocateValue(length: number): Uint8Array {
   return pool.subarray(pooled - length, pooled)
 }
 
-/** Numbers the accessor and session IDs, each of which many records have. "" is 0. */
+/** After a logout, another token can get the same accessor ID, and must not inherit the identity. */
+const sharedKey = (name: string, identity: string | undefined) =>
+  identity === undefined ? name : `${name}\n${identity}`
+
+/** Numbers the accessor and session IDs, each of which many records have, with the identities of logins. "" is 0. */
 class SharedNames {
   private readonly numbers = new Map<string, number>()
   private readonly names: string[] = ['']
+  private readonly identities = new Map<number, string>()
   private readonly uses: number[] = [0]
   private readonly unused: number[] = []
 
@@ -300,12 +316,18 @@ class SharedNames {
     return this.names[number]!
   }
 
-  acquire(name: string): number {
+  identityAt(number: number): string | undefined {
+    return this.identities.get(number)
+  }
+
+  acquire(name: string, identity?: string): number {
     if (name === '') return 0
-    let number = this.numbers.get(name)
+    const key = sharedKey(name, identity)
+    let number = this.numbers.get(key)
     if (number === undefined) {
       number = this.unused.pop() ?? this.names.length
-      this.numbers.set(name, number)
+      this.numbers.set(key, number)
+      if (identity !== undefined) this.identities.set(number, identity)
       this.names[number] = name
       this.uses[number] = 0
     }
@@ -315,7 +337,8 @@ class SharedNames {
 
   release(number: number): void {
     if (number === 0 || --this.uses[number]! > 0) return
-    this.numbers.delete(this.names[number]!)
+    this.numbers.delete(sharedKey(this.names[number]!, this.identities.get(number)))
+    this.identities.delete(number)
     this.names[number] = ''
     this.unused.push(number)
   }

@@ -82,12 +82,24 @@ export function* deletedKeys(txn: ReadTxn, Prefix: string, limit: number, visibl
 
 export function versionOf(
   Key: string,
-  { index, time, timed, accessor }: Origin,
+  { index, time, timed, accessor, identity }: Origin,
   value: PastValue | undefined,
 ): KeyVersion {
   const { LockIndex, Flags, Value, Session, CreateIndex } = value ?? ABSENT
   const [Deleted, Time] = [value === undefined, timed ? time : 0]
-  return { LockIndex, Key, Flags, Value, Session, CreateIndex, ModifyIndex: index, Deleted, Time, AccessorID: accessor }
+  return {
+    LockIndex,
+    Key,
+    Flags,
+    Value,
+    Session,
+    CreateIndex,
+    ModifyIndex: index,
+    Deleted,
+    Time,
+    AccessorID: accessor,
+    ...(identity !== undefined && { Identity: identity }),
+  }
 }
 
 /** A key that has changed since a point. */

@@ -1,7 +1,7 @@
 /**
  * The audit log of the HTTP and gRPC APIs: one event when a request arrives and one when its response is ready. Events
- * have the format that Consul Enterprise documents, plus the query string and a request ID shared by both events.
- * Bodies and headers are never logged, and secrets are redacted from everything else.
+ * have the format that Consul Enterprise documents, plus the query string, a request ID shared by both events, and the
+ * identity of a login. Bodies and headers are never logged, and secrets are redacted from everything else.
  */
 
 import { microTime } from '../../../base/logging/log-lines.ts'
@@ -11,7 +11,7 @@ import { escapeControls } from '../../../base/text/controls.ts'
 import type { WallMs } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
 import type { HttpRequest } from '../../../host/host.ts'
-import type { AclToken } from '../../../model/acl/acl.ts'
+import { type AclToken, loginIdentityOf } from '../../../model/acl/acl.ts'
 import { timeJson } from '../../../wire/json/fields.ts'
 import type { Backend } from '../../backend.ts'
 import { requestToken } from './options.ts'
@@ -58,7 +58,10 @@ export function makeAuditor(options: AuditOptions): Auditor {
       token === undefined
         ? ''
         : `,"description":${escapeControls(JSON.stringify(secrets.redact(token.Description)))},"create_time":${timeJson(token.CreateTime)}`
-    const text = `"auth":{${accessor}${more}},`
+    const identity = loginIdentityOf(token)
+    const login =
+      identity === undefined ? '' : `,"identity":${escapeControls(JSON.stringify(secrets.redact(identity)))}`
+    const text = `"auth":{${accessor}${more}${login}},`
     authCache.set(authorizer, text)
     return text
   }

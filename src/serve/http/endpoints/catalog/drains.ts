@@ -67,10 +67,10 @@ export async function stopDrain(exchange: Exchange): Promise<HttpResponse> {
 }
 
 function drainJson(drain: ListedDrain): Drain {
-  const { ID, Node, ServiceID, ServiceName, Reason, Author, AccessorID, Registered } = drain
+  const { ID, Node, ServiceID, ServiceName, Reason, Author, AccessorID, Identity, Registered } = drain
   const StartedAt = new Date(drain.StartedAt).toISOString()
   const EndsAt = drain.EndsAt === 0 ? null : new Date(drain.EndsAt).toISOString()
-  return { ID, Node, ServiceID, ServiceName, Reason, Author, AccessorID, StartedAt, EndsAt, Registered }
+  return { ID, Node, ServiceID, ServiceName, Reason, Author, AccessorID, Identity, StartedAt, EndsAt, Registered }
 }
 
 function namesOf(services: readonly string[]): string {

@@ -142,7 +142,8 @@ export const timeOrNull = (ms: WallMs): string => (ms > 0 ? timeJson(timeOf(ms))
 
 export function versionJson(version: KeyVersion, depth: Depth): string {
   const origin = `"Deleted":${version.Deleted},"Time":${timeOrNull(version.Time)},"AccessorID":${jsonText(version.AccessorID)}`
-  return atDepth(`${kvJson(version, COMPACT).slice(0, -1)},${origin}}`, depth)
+  const identity = version.Identity ? `,"Identity":${jsonText(version.Identity)}` : ''
+  return atDepth(`${kvJson(version, COMPACT).slice(0, -1)},${origin}${identity}}`, depth)
 }
 
 function retentionJson(rule: RetentionStatus, depth: Depth): string {

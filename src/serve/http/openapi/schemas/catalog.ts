@@ -131,18 +131,22 @@ export const CATALOG_SCHEMAS = {
   GatewayService: row(gatewayService, {
     optional: ['Port', 'Protocol', 'Hosts', 'CAFile', 'CertFile', 'KeyFile', 'SNI', 'FromWildcard', 'ServiceKind'],
   }),
-  Drain: object({
-    ID: string,
-    Node: string,
-    ServiceID: string,
-    ServiceName: string,
-    Reason: string,
-    Author: string,
-    AccessorID: string,
-    StartedAt: time,
-    EndsAt: orNull(time),
-    Registered: boolean,
-  }),
+  Drain: object(
+    {
+      ID: string,
+      Node: string,
+      ServiceID: string,
+      ServiceName: string,
+      Reason: string,
+      Author: string,
+      AccessorID: string,
+      Identity: string,
+      StartedAt: time,
+      EndsAt: orNull(time),
+      Registered: boolean,
+    },
+    ['Identity'],
+  ),
   DrainRequest: body(
     {
       Node: string,
@@ -176,6 +180,7 @@ export const CATALOG_SCHEMAS = {
       Cause: string,
       AccessorID: string,
       TokenDescription: string,
+      Identity: string,
       CallerAddress: string,
       ReportedBy: string,
       Author: string,
@@ -187,7 +192,7 @@ export const CATALOG_SCHEMAS = {
       Approximate: boolean,
       Tags: list(string),
     },
-    ['Tags'],
+    ['Tags', 'Identity'],
   ),
   HistoryPage: object({
     Events: list(ref('HistoryEvent')),

@@ -54,7 +54,7 @@ const QUERY: readonly (keyof PreparedQuery)[] = ['Service']
 
 export const STATE_SCHEMAS = {
   KVPair: row(dirEntry, { optional: ['Session'], hidden: ['Deadline'], as: { ExpiresAt: time } }),
-  KVVersion: row(keyVersion, { optional: ['Session'], as: { Time: orNull(time) } }),
+  KVVersion: row(keyVersion, { optional: ['Session', 'Identity'], as: { Time: orNull(time) } }),
   KVRestore: object(
     {
       Index: integer,
