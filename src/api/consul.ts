@@ -2,6 +2,7 @@
 
 import type { Election, ElectOptions } from './coordination/elect.ts'
 import { type HeldSession, holdSession } from './coordination/held-session.ts'
+import type { Leader } from './coordination/leader.ts'
 import type { Held, LockOptions } from './coordination/lock.ts'
 import { type Acl, makeAcl } from './endpoints/acl.ts'
 import { type Agent, makeAgent, type ServiceDefinition } from './endpoints/agent.ts'
@@ -26,7 +27,8 @@ import { makeSnapshots, type Snapshots } from './endpoints/snapshot.ts'
 import { makeStatus, type Status } from './endpoints/status.ts'
 import { makeTxn, type Txn } from './endpoints/txn.ts'
 import { type KV, makeKV } from './kv/kv.ts'
-import { type Announced, type AnnounceOptions, announce } from './services/announce.ts'
+import type { Announced, AnnounceOptions } from './services/announce.ts'
+import { announce } from './services/announce-on-agent.ts'
 import type { DiscoverOptions, Discovery } from './services/discover.ts'
 import {
   type AgentRoute,
@@ -38,9 +40,11 @@ import {
 } from './transport/client.ts'
 import { agentFeatures } from './transport/features.ts'
 import { RETRIED_TIMEOUT_MS } from './transport/timeouts.ts'
+import type { WithTokenSource } from './transport/token.ts'
 import { type FollowedRead, type FollowOptions, followMany } from './watching/follow-many.ts'
-import type { Live } from './watching/live.ts'
+import type { Live, LiveOptions } from './watching/live.ts'
 import { runWatch, type WatchPlan, type WatchRun } from './watching/watch.ts'
+import type { WatchKeyOptions } from './watching/watch-key.ts'
 import type { WatchPrefixOptions } from './watching/watch-prefix.ts'
 
 export interface Consul {
@@ -94,6 +98,10 @@ export interface Consul {
   discover(service: string, options?: DiscoverOptions): Promise<Discovery>
   /** Keeps the values under a prefix in memory, by their full keys. Resolves once it has them. */
   watchPrefix<T = string>(prefix: string, options?: WatchPrefixOptions<T>): Promise<Live<ReadonlyMap<string, T>>>
+  /** Keeps the value of a key in memory, or null while it does not exist. Resolves once it has read it. */
+  watchKey<T = string>(key: string, options?: WatchKeyOptions<T>): Promise<Live<T | null>>
+  /** Keeps the leader of the election on a key in memory, or null while there is none, without taking part. */
+  watchLeader(key: string, options?: LiveOptions): Promise<Live<Leader | null>>
   /** A leader election on a key. Iterate over the result to take part. */
   elect(key: string, options?: ElectOptions): Promise<Election>
 }
@@ -101,7 +109,7 @@ export interface Consul {
 /** Loaded on first use, so that the command and the web UI do without them. */
 const helpers = () => import('./helpers.ts')
 
-export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): Consul {
+export function makeConsul(options: WithTokenSource<ClientOptions> = {}, routes?: AgentRoute[]): Consul {
   const caller = makeCaller(options, routes)
   const retried = <T extends RequestOptions>(callOptions: T | undefined) => ({
     ...callOptions,
@@ -147,10 +155,12 @@ export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): 
       (await helpers()).acquireSemaphore({ kv, session }, prefix, limit, callOptions),
     announce: async (service, callOptions) =>
       callOptions?.node === undefined
-        ? announce(agent, service, retried(callOptions))
+        ? announce(caller, agent, service, retried(callOptions))
         : (await helpers()).announceOnNode(catalog, callOptions.node, service, retried(callOptions)),
-    discover: async (service, callOptions) => (await helpers()).discover(health, service, retried(callOptions)),
-    watchPrefix: async (prefix, callOptions) => (await helpers()).watchPrefix(kv, prefix, retried(callOptions)),
+    discover: async (service, callOptions) => (await helpers()).discover(caller, health, service, retried(callOptions)),
+    watchPrefix: async (prefix, callOptions) => (await helpers()).watchPrefix(caller, kv, prefix, retried(callOptions)),
+    watchKey: async (key, callOptions) => (await helpers()).watchKey(kv, key, retried(callOptions)),
+    watchLeader: async (key, callOptions) => (await helpers()).watchLeader(kv, key, retried(callOptions)),
     elect: async (key, callOptions) => (await helpers()).elect({ kv, session }, key, retried(callOptions)),
   }
 }

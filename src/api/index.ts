@@ -9,6 +9,7 @@
 
 import { type Consul, makeConsul } from './consul.ts'
 import type { ClientOptions } from './transport/client.ts'
+import type { WithTokenSource } from './transport/token.ts'
 
 export type {
   AclDenial,
@@ -67,6 +68,7 @@ export type { ImportedService } from '../model/peering/exported-services.ts'
 export type { Consul } from './consul.ts'
 export type { Election, ElectOptions, Leadership } from './coordination/elect.ts'
 export type { HeldSession } from './coordination/held-session.ts'
+export type { Leader } from './coordination/leader.ts'
 export type { Held, LockOptions } from './coordination/lock.ts'
 export { LockConflict } from './coordination/lock-format.ts'
 export type * from './deprecated.ts'
@@ -180,7 +182,7 @@ export type {
 export { HistoryGoneError } from './kv/history.ts'
 export type { DeleteOptions, FencedWrite, KV, KVPair, PutOptions } from './kv/kv.ts'
 export type { KVPages, Page, PageOptions, ScanOptions } from './kv/pages.ts'
-export type { Announced, AnnounceOptions } from './services/announce.ts'
+export type { Announced, AnnounceOptions, InstanceChanges } from './services/announce.ts'
 export type { DiscoverOptions, Discovery, Instance } from './services/discover.ts'
 export type {
   ApiRequest,
@@ -194,11 +196,14 @@ export type {
 } from './transport/client.ts'
 export { ApiDecodeError, ApiError, fetchTransport, follow } from './transport/client.ts'
 export { UnsupportedFeatureError } from './transport/features.ts'
+export type { TokenSource, WithTokenSource } from './transport/token.ts'
 export type { FollowedRead, FollowOptions } from './watching/follow-many.ts'
+export { PermissionLostError } from './watching/hidden.ts'
 export type { Live, LiveOptions } from './watching/live.ts'
 export { type Plain, parseWatch, WatchError, type WatchPlan, type WatchRun, writePlain } from './watching/watch.ts'
+export type { WatchKeyOptions } from './watching/watch-key.ts'
 export type { WatchPrefixOptions } from './watching/watch-prefix.ts'
 
-export function connect(options?: ClientOptions): Consul {
+export function connect(options?: WithTokenSource<ClientOptions>): Consul {
   return makeConsul(options)
 }

@@ -12,7 +12,18 @@ import { ROUTES } from '../serve/http/routes.ts'
 import { type ApiRequest, type Consul, connect } from './index.ts'
 
 /** These are built on the other methods. */
-const COMPOSED = ['watch', 'hold', 'lock', 'semaphore', 'announce', 'discover', 'watchPrefix', 'elect']
+const COMPOSED = [
+  'watch',
+  'hold',
+  'lock',
+  'semaphore',
+  'announce',
+  'discover',
+  'watchPrefix',
+  'watchKey',
+  'watchLeader',
+  'elect',
+]
 
 /** For each client method, one call, or several if it can request different routes or HTTP methods. */
 const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unknown>[]> = {

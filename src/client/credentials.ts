@@ -1,10 +1,13 @@
 /** Reads a client's token and certificates from its options, the environment and files. */
 
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
+import type { TokenSource } from '../api/transport/token.ts'
 import { codeOf, openError } from '../base/errno.ts'
 import { messageOf } from '../base/message-of.ts'
 import { textOfFile } from '../base/text/file-text.ts'
+
+export type Environment = Readonly<Record<string, string | undefined>>
 
 /** The options or the environment are invalid. */
 export class ClientConfigError extends Error {
@@ -17,17 +20,53 @@ export class ClientConfigError extends Error {
  */
 export function readToken(
   options: { token?: string; tokenFile?: string; warn?(line: string): void },
-  env: Readonly<Record<string, string | undefined>>,
+  env: Environment,
 ): string | undefined {
   const token = options.token || env.CONSUL_HTTP_TOKEN
-  const file = options.tokenFile || (options.token ? undefined : env.CONSUL_HTTP_TOKEN_FILE)
-  if (file !== undefined && file !== '') {
+  const file = tokenFileOf(options, env)
+  if (file) {
     const content = readText(file, `Error loading token file ${file} `).trim()
     if (content !== '') return checkedToken(content, `the token file ${file}`)
     const instead = token ? 'it is ignored' : 'no token is sent'
     options.warn?.(`Warning: the token file ${file} is empty, so ${instead}. Write the token's SecretID to it.`)
   }
   return token && checkedToken(token, options.token ? 'the token' : 'CONSUL_HTTP_TOKEN')
+}
+
+function tokenFileOf({ token, tokenFile }: { token?: unknown; tokenFile?: string }, env: Environment) {
+  return tokenFile || (token ? undefined : env.CONSUL_HTTP_TOKEN_FILE)
+}
+
+/**
+ * Like `readToken`, but a file is read again for each request, and `token` may be a function. The file is opened by its
+ * path, so that a rename or a changed symlink counts. While it is missing, empty or invalid, its last token stays.
+ * @throws ClientConfigError
+ */
+export function tokenOrSource(
+  options: { token?: string | TokenSource; tokenFile?: string; warn?(line: string): void },
+  env: Environment,
+): string | TokenSource | undefined {
+  const { token, warn } = options
+  const file = tokenFileOf(options, env)
+  if (typeof token === 'function') {
+    if (file) throw new ClientConfigError('give either a function as token, or a tokenFile')
+    return token
+  }
+  let last = readToken({ ...options, token }, env)
+  if (!file) return last
+  let warned = ''
+  return () => {
+    try {
+      // A pipe or a terminal can be read only once, and would block.
+      const content = statSync(file, { throwIfNoEntry: false })?.isFile() ? readText(file, '').trim() : ''
+      if (content !== '') last = checkedToken(content, `the token file ${file}`)
+      warned = ''
+    } catch (error) {
+      if (warned !== messageOf(error)) warn?.(`Warning: the previous token stays in use: ${messageOf(error)}`)
+      warned = messageOf(error)
+    }
+    return last
+  }
 }
 
 /**

@@ -9,6 +9,7 @@
  */
 
 import { type Consul, makeConsul } from '../api/consul.ts'
+import type { WithTokenSource } from '../api/transport/token.ts'
 import { type ConnectOptions, resolveOptions } from './options.ts'
 
 export { ClientConfigError } from './credentials.ts'
@@ -16,7 +17,7 @@ export type { ConnectOptions, Environment } from './options.ts'
 export { TransportError } from './transport.ts'
 
 /** @throws ClientConfigError */
-export function connect(options: ConnectOptions = {}): Consul {
+export function connect(options: WithTokenSource<ConnectOptions> = {}): Consul {
   const { settings, routes } = resolveOptions(options)
   return makeConsul(settings, routes)
 }

@@ -1,11 +1,12 @@
 /** Turns a client's options and Consul's environment variables into its settings and its routes to agents. */
 import type { AgentRoute, ClientOptions, Transport } from '../api/transport/client.ts'
+import type { WithTokenSource } from '../api/transport/token.ts'
 import { parseGoBool } from '../base/go/flags.ts'
 import { quoteGo } from '../base/go/quote.ts'
-import { ClientConfigError, readFolder, readKeyPair, readText, readToken } from './credentials.ts'
+import { ClientConfigError, type Environment, readFolder, readKeyPair, readText, tokenOrSource } from './credentials.ts'
 import { nodeTransport, type TlsOptions } from './transport.ts'
 
-export type Environment = Readonly<Record<string, string | undefined>>
+export type { Environment }
 
 /** Empty strings count as not set. */
 export interface ConnectOptions {
@@ -23,7 +24,10 @@ export interface ConnectOptions {
   timeoutMs?: number
   /** ACL token. Default: CONSUL_HTTP_TOKEN. */
   token?: string
-  /** File containing the token; takes precedence over `token`. Default, without `token`: CONSUL_HTTP_TOKEN_FILE. */
+  /**
+   * File containing the token, which may be replaced at any time. Takes precedence over `token`. Default, without
+   * `token`: CONSUL_HTTP_TOKEN_FILE.
+   */
   tokenFile?: string
   datacenter?: string
   /** Default: CONSUL_NAMESPACE. */
@@ -42,14 +46,17 @@ export interface ConnectOptions {
   keepAlive?: boolean
   /** Defaults to `process.env`. */
   env?: Environment
-  /** Receives warnings about invalid environment variables, and about an empty token file. */
+  /** Receives warnings about invalid environment variables, and about an empty or invalid token file. */
   warn?(line: string): void
   /** Wraps the function that sends each request to an agent, for example to log or trace. */
   intercept?(transport: Transport): Transport
 }
 
 /** @throws ClientConfigError */
-export function resolveOptions(options: ConnectOptions): { settings: ClientOptions; routes: AgentRoute[] } {
+export function resolveOptions(options: WithTokenSource<ConnectOptions>): {
+  settings: WithTokenSource<ClientOptions>
+  routes: AgentRoute[]
+} {
   const env = options.env ?? process.env
   const warn = options.warn ?? (() => {})
   const listed = options.addresses?.filter((each) => each !== '') ?? []
@@ -58,7 +65,7 @@ export function resolveOptions(options: ConnectOptions): { settings: ClientOptio
   const allHttps = agents.every(({ scheme }) => scheme === 'https') || readBool(env, 'CONSUL_HTTP_SSL', warn) === true
   const files = tlsFiles(options, env)
   const settings = {
-    token: readToken(options, env),
+    token: tokenOrSource(options, env),
     datacenter: options.datacenter,
     namespace: options.namespace || env.CONSUL_NAMESPACE,
     partition: options.partition || env.CONSUL_PARTITION,
@@ -97,7 +104,7 @@ function readAuth(env: Environment): { user: string; password: string } | undefi
 type TlsFiles = ReturnType<typeof tlsFiles>
 
 /** Invalid TLS files are reported even if plain HTTP is used. */
-function tlsFiles(options: ConnectOptions, env: Environment) {
+function tlsFiles(options: Omit<ConnectOptions, 'token'>, env: Environment) {
   const files = {
     ca: options.caFile || env.CONSUL_CACERT || '',
     caPath: options.caPath || env.CONSUL_CAPATH || '',

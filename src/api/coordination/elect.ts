@@ -11,6 +11,7 @@ import type { Millis } from '../../base/text/units.ts'
 import { type RequestOptions, requestOptions } from '../transport/client.ts'
 import { Backoff, isTransient, pause, warnOnce } from '../transport/retry.ts'
 import { childOf, disposable } from '../transport/signals.ts'
+import { type Leader, leaderOf } from './leader.ts'
 import { acquireLock, type CoordinationDeps, type Held, type LockPolicy } from './lock.ts'
 
 const NANOS_PER_MS = 1e6
@@ -47,6 +48,8 @@ export interface Leadership {
  * Errors that a retry would not cure, such as a missing permission, are thrown if they occur at the start.
  */
 export interface Election extends AsyncIterable<Leadership>, AsyncDisposable {
+  /** Reads who leads now, which may be this candidate; null if nobody does. */
+  leader(): Promise<Leader | null>
   /** Ends the campaign, and releases the key without waiting for the loop's body. */
   stop(): Promise<void>
 }
@@ -127,5 +130,6 @@ export function elect(deps: CoordinationDeps, key: string, options: ElectOptions
   }
 
   const iterator = terms()
-  return disposable({ stop, [Symbol.asyncIterator]: () => iterator }, stop)
+  const leader = async () => leaderOf((await deps.kv.get(key, { ...requestOptions(options), signal: undefined })).value)
+  return disposable({ leader, stop, [Symbol.asyncIterator]: () => iterator }, stop)
 }

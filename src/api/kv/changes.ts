@@ -37,10 +37,11 @@ export async function* followChanges(
   const canResume = () => after !== undefined
   const backoff = new Backoff()
   while (!signal?.aborted) {
-    const events = connection(caller, prefix, options, after)
+    let token: string | undefined
     let failure: unknown = new Error('the agent closed the change feed')
     try {
-      for await (const { type, id, data } of events) {
+      token = await caller.token(options)
+      for await (const { type, id, data } of connection(caller, prefix, options, after)) {
         if (signal?.aborted) return
         if (type === 'gone' || type === 'failure') throw errorOf(type, data)
         if (id === undefined) continue
@@ -53,7 +54,8 @@ export async function* followChanges(
       failure = error
     }
     if (signal?.aborted) return
-    if (!canResume() || !isTransient(failure)) throw failure
+    const isReplaced = failure instanceof ApiError && failure.status === 403 && token !== (await caller.token(options))
+    if (!canResume() || !(isReplaced || isTransient(failure))) throw failure
     const delayMs = backoff.next()
     options.onRetry?.(failure, delayMs)
     await pause(delayMs, signal)

@@ -37,7 +37,8 @@ export function announceOnNode(
   const id = service.ID || `${Name}-${endpoint || randomInstance()}`
   const CheckID = checkIdOf(id)
   const lease = { CheckID, Name: `${Name} reports`, TTL: ttl, DeregisterCriticalServiceAfter: deregisterAfter }
-  const body = nodeRegistration(node, { ...service, ID: id, Checks: [...Checks, lease] })
+  let definition: ServiceDefinition = { ...service, ID: id, Checks: [...Checks, lease] }
+  let body = nodeRegistration(node, definition)
   const registration: Registration = {
     id,
     async prepare(request) {
@@ -51,6 +52,14 @@ export function announceOnNode(
       if (await renew()) return
       await registerAgain()
       if (!(await renew())) throw new Error(`the service was removed at once: check that node "${node}" has no agent`)
+    },
+    async change(changes, request) {
+      const changed = { ...definition, ...changes }
+      const changedBody = nodeRegistration(node, changed)
+      // Checks that are written again would return to their first status.
+      await catalog.register({ ...changedBody, Checks: [] }, request)
+      definition = changed
+      body = changedBody
     },
     async deregister(request) {
       await deregisterIfKnown(catalog, node, id, request)

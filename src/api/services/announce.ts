@@ -2,16 +2,14 @@
  * Self-registration of a service: registers it with a TTL check, sends heartbeats well before the TTL expires, and
  * deregisters it on stop. If the agent has lost the registration (after a restart without its data directory), it is
  * registered again.
- *
- * A service without an ID gets its name as ID, unless another instance on the agent has that. Instances recognize each
- * other by the notes of their checks. announce-on-node.ts has the registration without an agent.
+ * announce-on-agent.ts and announce-on-node.ts have the two kinds of registration.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 
 import { parseGoDuration } from '../../base/go/duration.ts'
 import { ignoreError } from '../../base/ignore-error.ts'
 import type { CheckStatus } from '../../model/catalog/health.ts'
-import type { Agent, ServiceDefinition } from '../endpoints/agent.ts'
+import type { ServiceDefinition } from '../endpoints/agent.ts'
 import { ApiError, type RequestOptions, requestOptions } from '../transport/client.ts'
 import { Backoff, isOutage, pause, warnOnce } from '../transport/retry.ts'
 import { disposable } from '../transport/signals.ts'
@@ -22,7 +20,6 @@ export const TTL_DEFAULT = '15s'
 const HEARTBEAT_TIMEOUT_MS_MIN = 1000
 /** An ID that was derived from a port or from chance may never be used again, so a crash must not leave it behind. */
 export const DERIVED_ID_DEREGISTER_AFTER = '10m'
-const NOTES_PREFIX = 'Instance '
 
 /** The signal ends only the wait for the first registration. */
 export interface AnnounceOptions extends RequestOptions {
@@ -46,14 +43,25 @@ export interface AnnounceOptions extends RequestOptions {
 
 export type Health = CheckStatus | { status: CheckStatus; output: string }
 
+/** Each field that is given replaces the instance's. */
+export interface InstanceChanges {
+  Tags?: readonly string[]
+  Meta?: Readonly<Record<string, string>>
+}
+
 export interface Announced extends AsyncDisposable {
   /**
    * The given ID, or else the name. With `node`, or if another instance on the agent has that, one derived from address
    * and port.
    */
   readonly id: string
-  /** Reports a status immediately, in addition to the regular heartbeats. */
+  /**
+   * Reports a status immediately. `critical` lasts until the next report, whatever `check` returns. Any other status
+   * lasts until the next heartbeat.
+   */
   report(health: Health): Promise<void>
+  /** Changes the instance, which keeps its health. If that fails, it rejects, and may be called again. */
+  update(changes: InstanceChanges): Promise<void>
   /** Stops the heartbeats and deregisters the service. If that fails, it rejects, and may be called again. */
   stop(): Promise<void>
 }
@@ -71,42 +79,82 @@ export interface Registration {
     request: RequestOptions,
     registerAgain: () => Promise<void>,
   ): Promise<void>
+  /** Later registrations have the changes too, but only if this has succeeded. */
+  change(changes: Pick<ServiceDefinition, 'Tags' | 'Meta'>, request: RequestOptions): Promise<void>
+  /** Calls `registerAgain` if the entry depends on a token that has been replaced. */
+  renewToken?(request: RequestOptions, registerAgain: () => Promise<void>): Promise<void>
   deregister(request: RequestOptions): Promise<void>
-}
-
-export function announce(agent: Agent, service: ServiceDefinition, options: AnnounceOptions): Promise<Announced> {
-  return keepAnnounced(new AgentRegistration(agent, service, options), options)
 }
 
 export async function keepAnnounced(registration: Registration, options: AnnounceOptions): Promise<Announced> {
   const { ttl = TTL_DEFAULT, check = () => 'passing' as const, onError = () => {} } = options
   const periodMs = (parseGoDuration(ttl) ?? 0) / NANOS_PER_MS / 3
   const stopped = new AbortController()
+  /** A registration is not aborted by a stop, which must not overtake it. */
   const request = { ...requestOptions(options), signal: undefined }
   const timeoutMs = Math.min(options.timeoutMs || Infinity, Math.max(periodMs, HEARTBEAT_TIMEOUT_MS_MIN))
   const beat = { ...request, signal: stopped.signal, timeoutMs }
   const backoff = new Backoff()
-  /** Not aborted by a stop, which must not overtake it. */
-  let registering: Promise<void> | undefined
+  let latest: Health = 'critical'
+  /** A report of critical replaces the results of `check`. */
+  let isHeld = false
+  let queue: Promise<void> = Promise.resolve()
+  let queuedBeat: Promise<void> | undefined
   let stopping: Promise<void> | undefined
+
+  /** One request at a time, so that an earlier status or definition cannot overwrite a later one. */
+  function enqueue(run: () => Promise<void>): Promise<void> {
+    const done = queue.then(() => {
+      stopped.signal.throwIfAborted()
+      return run()
+    })
+    queue = done.catch(ignoreError('the caller gets the error'))
+    return done
+  }
 
   function registerAgain(): Promise<void> {
     stopped.signal.throwIfAborted()
-    registering ??= registration.register(request).finally(() => {
-      registering = undefined
-    })
-    return registering
+    return registration.register(request)
   }
 
-  async function report(health: Health): Promise<void> {
-    const { status, output } = typeof health === 'string' ? { status: health, output: '' } : health
+  async function sendLatest(): Promise<void> {
+    // The status matters more, and the next heartbeat tries again.
+    await registration.renewToken?.(beat, registerAgain).catch((error) => stopped.signal.aborted || onError(error))
+    const { status, output } = typeof latest === 'string' ? { status: latest, output: '' } : latest
     await registration.update(status, output, beat, registerAgain)
+  }
+
+  /** Statuses that wait for the same request share one, with the latest. */
+  function send(): Promise<void> {
+    queuedBeat ??= enqueue(() => {
+      queuedBeat = undefined
+      return sendLatest()
+    })
+    return queuedBeat
+  }
+
+  function report(health: Health): Promise<void> {
+    latest = health
+    isHeld = (typeof health === 'string' ? health : health.status) === 'critical'
+    return send()
+  }
+
+  function update({ Tags, Meta }: InstanceChanges): Promise<void> {
+    const changes = { ...(Tags && { Tags: [...Tags] }), ...(Meta && { Meta: { ...Meta } }) }
+    return enqueue(async () => {
+      // It restores an entry that is gone, and yields an ID that another instance has taken.
+      await sendLatest()
+      stopped.signal.throwIfAborted()
+      await registration.change(changes, request)
+    })
   }
 
   /** @returns the delay before the next one */
   async function heartbeat(): Promise<number> {
     try {
-      await report(await check())
+      const health = isHeld ? latest : await check()
+      if (!isHeld) latest = health
+      await send()
       backoff.reset()
       return periodMs
     } catch (error) {
@@ -120,17 +168,14 @@ export async function keepAnnounced(registration: Registration, options: Announc
     while (!stopped.signal.aborted) await pause(await heartbeat(), stopped.signal)
   }
 
-  async function deregister(): Promise<void> {
-    await registering?.catch(ignoreError('only the order of the two requests matters'))
-    await registration.deregister(request)
-  }
-
   function stop(): Promise<void> {
     stopped.abort(new Error('the service has been deregistered'))
-    stopping ??= deregister().catch((error) => {
-      stopping = undefined
-      throw error
-    })
+    stopping ??= queue
+      .then(() => registration.deregister(request))
+      .catch((error) => {
+        stopping = undefined
+        throw error
+      })
     return stopping
   }
 
@@ -141,6 +186,7 @@ export async function keepAnnounced(registration: Registration, options: Announc
       return registration.id
     },
     report,
+    update,
     stop,
   }
   return disposable(announced, stop)
@@ -180,98 +226,3 @@ export function endpointOf({ Address, Port, Ports, SocketPath }: ServiceDefiniti
 }
 
 export const randomInstance = () => Math.random().toString(36).slice(2, 10)
-
-/** One instance's entry in its agent. */
-class AgentRegistration implements Registration {
-  id: string
-  readonly #agent: Agent
-  readonly #service: ServiceDefinition
-  readonly #ttl: string
-  readonly #deregisterAfter: string | undefined
-  readonly #endpoint: string
-  /** Tells this instance from others. With an endpoint, it is the same after a restart. */
-  readonly #instance: string
-
-  constructor(agent: Agent, service: ServiceDefinition, { ttl = TTL_DEFAULT, deregisterAfter }: AnnounceOptions) {
-    this.id = service.ID || service.Name
-    this.#agent = agent
-    this.#service = service
-    this.#ttl = ttl
-    this.#deregisterAfter = deregisterAfter
-    this.#endpoint = endpointOf(service)
-    this.#instance = this.#endpoint || randomInstance()
-  }
-
-  get #derivedId(): string {
-    return `${this.#service.Name}-${this.#instance}`
-  }
-
-  /** True while it uses the name for lack of an ID. */
-  get #hasName(): boolean {
-    return !this.#service.ID && this.id === this.#service.Name
-  }
-
-  /**
-   * Chooses the ID. An instance without an endpoint takes the name in any case, since its holder may be this program
-   * before a crash. If not, that one yields at its next heartbeat.
-   */
-  async prepare(request: RequestOptions): Promise<void> {
-    if (!this.#hasName || this.#endpoint === '') return
-    const { rival, ids } = await this.#look(request)
-    const isTaken = rival !== undefined && !rival.Output.startsWith('TTL expired')
-    if (isTaken || ids.includes(this.#derivedId)) this.id = this.#derivedId
-  }
-
-  /** Changes the ID if another instance has registered under it, as when two start at once. @returns true if so */
-  async #yieldName(request: RequestOptions): Promise<boolean> {
-    if (!this.#hasName || (await this.#look(request)).rival === undefined) return false
-    this.id = this.#derivedId
-    return true
-  }
-
-  register(request: RequestOptions): Promise<void> {
-    const { ID, Name, Checks = [] } = this.#service
-    const isDerived = !ID && !this.#hasName
-    const own = {
-      CheckID: checkIdOf(this.id),
-      Name: `${Name} reports`,
-      Notes: ID ? undefined : NOTES_PREFIX + this.#instance,
-      TTL: this.#ttl,
-      DeregisterCriticalServiceAfter: this.#deregisterAfter ?? (isDerived ? DERIVED_ID_DEREGISTER_AFTER : undefined),
-    }
-    return this.#agent.registerService({ ...this.#service, ID: this.id, Checks: [...Checks, own] }, request)
-  }
-
-  async update(
-    status: CheckStatus,
-    output: string,
-    request: RequestOptions,
-    registerAgain: () => Promise<void>,
-  ): Promise<void> {
-    const update = () => this.#agent.updateCheck(checkIdOf(this.id), status, output, request)
-    if (await this.#yieldName(request)) await registerAgain()
-    try {
-      await update()
-    } catch (error) {
-      if (!isUnknown(error)) throw error
-      await registerAgain()
-      await update()
-    }
-  }
-
-  async deregister(request: RequestOptions): Promise<void> {
-    if (await this.#yieldName(request)) return
-    await this.#agent.deregisterService(this.id, request).catch((error) => {
-      if (!isUnknown(error)) throw error
-    })
-  }
-
-  /** @returns the IDs of the service's instances, and the check of another instance that has the name as ID */
-  async #look(request: RequestOptions) {
-    const { Name: name } = this.#service
-    const { services } = await this.#agent.health({ name }, request)
-    const holder = services.flatMap(({ Checks }) => Checks ?? []).find(({ CheckID }) => CheckID === checkIdOf(name))
-    const isRival = holder?.Notes.startsWith(NOTES_PREFIX) && holder.Notes !== NOTES_PREFIX + this.#instance
-    return { rival: isRival ? holder : undefined, ids: services.map(({ Service }) => Service?.ID) }
-  }
-}

@@ -2,9 +2,10 @@
 import { deepEqual } from '../../base/data/deep-equal.ts'
 import { joinHostPort } from '../../base/net/host-port.ts'
 import type { CheckServiceNode, Health, InstanceFilters } from '../endpoints/health.ts'
-import type { ReadOptions } from '../transport/client.ts'
-import { warnOnce } from '../transport/retry.ts'
+import type { Caller, ReadOptions } from '../transport/client.ts'
+import { doubtsOf } from '../watching/hidden.ts'
 import { keepLive, type Live, type LiveOptions } from '../watching/live.ts'
+import { HiddenInstances } from './hidden-instances.ts'
 
 /** Instances with a warning are included, as in DNS, unless `passing` is set. */
 export interface DiscoverOptions extends LiveOptions, InstanceFilters, Pick<ReadOptions, 'filter' | 'nodeMeta'> {}
@@ -26,20 +27,33 @@ export interface Discovery extends Live<readonly Instance[]> {
   pick(): Instance | undefined
 }
 
-export async function discover(health: Health, service: string, options: DiscoverOptions): Promise<Discovery> {
+export async function discover(
+  caller: Caller,
+  health: Health,
+  service: string,
+  options: DiscoverOptions,
+): Promise<Discovery> {
+  const hidden = new HiddenInstances(caller, options.peer)
   const live = await keepLive<readonly Instance[]>(
     async (read, previous) => {
       const { value, meta } = await health.service(service, read)
-      const instances = value.filter((entry) => !hasStatus(entry, 'critical')).map(instanceOf)
+      const kept = await hidden.keep(previous ?? [], { value, meta }, read)
+      const healthy = value.filter((entry) => !hasStatus(entry, 'critical')).map(instanceOf)
+      const instances = kept.length === 0 ? healthy : inOrderOf(previous ?? [], [...healthy, ...kept])
+      const idsOn = (nodes: string[]) => {
+        const denied = new Set(nodes)
+        return kept.filter(({ node }) => denied.has(node.Node)).map((each) => each.service.ID)
+      }
       // The output of a check changes far more often than its instance.
       return {
         value: previous !== undefined && deepEqual(previous, instances) ? previous : instances,
         meta,
         entries: value.length,
+        ...doubtsOf(`the service ${JSON.stringify(service)}`, hidden.nodes, idsOn),
       }
     },
     options,
-    warnOnce('discover', service),
+    { helper: 'discover', subject: service },
   )
   let picker = makePicker(live.current)
   function pick(): Instance | undefined {
@@ -47,6 +61,14 @@ export async function discover(health: Health, service: string, options: Discove
     return picker.at(Math.random())
   }
   return Object.assign(live, { pick })
+}
+
+/** So that a lost permission alone is no change. New instances come last. */
+function inOrderOf(previous: readonly Instance[], instances: Instance[]): Instance[] {
+  const keyOf = ({ node, service }: Instance) => JSON.stringify([node.Node, service.ID])
+  const places = new Map(previous.map((each, at) => [keyOf(each), at]))
+  const placed = instances.map((instance) => ({ instance, at: places.get(keyOf(instance)) ?? previous.length }))
+  return placed.sort((a, b) => a.at - b.at).map(({ instance }) => instance)
 }
 
 const hasStatus = ({ Checks }: CheckServiceNode, status: string) => Checks.some(({ Status }) => Status === status)

@@ -155,7 +155,7 @@ suite('responses', () => {
       CreateIndex: 2,
       ModifyIndex: 3,
     })
-    assert.deepEqual(meta, { index: 3, knownLeader: true, lastContactMs: 12, cacheHit: true })
+    assert.deepEqual(meta, { index: 3, knownLeader: true, lastContactMs: 12, cacheHit: true, filteredByAcls: false })
   })
   test('a key without a value has an empty one', async () => {
     const { consul } = make({ body: [{ Key: 'k', Flags: 0, Value: null }] })

@@ -13,6 +13,7 @@ import { withoutPassword } from '../../base/text/without-password.ts'
 import { FENCING_HEADER } from '../../model/kv/kv.ts'
 import { makeFailover } from './failover.ts'
 import { deadlineMs, RETRIED_TIMEOUT_MS, TIMEOUT_MS, withDeadline } from './timeouts.ts'
+import { isUnknownToken, SOURCE_TIMEOUT_MS, tokenFrom, type WithTokenSource } from './token.ts'
 
 export interface ApiRequest {
   method: 'GET' | 'PUT' | 'POST' | 'DELETE'
@@ -96,6 +97,8 @@ export interface QueryMeta {
   /** Milliseconds since the responding server's last contact with the leader. */
   lastContactMs: Millis
   cacheHit: boolean
+  /** ACLs have removed some results. Agents do not say so to anonymous requests, nor for streamed health queries. */
+  filteredByAcls?: boolean
 }
 
 /** A result with its query metadata. */
@@ -127,6 +130,8 @@ export type Parameters = Record<string, string | number | bigint | boolean | rea
 
 export const DEFAULT_ADDRESS = 'http://127.0.0.1:8500'
 const NANOS_PER_MS = 1e6
+/** How often a refused request is repeated with a newer token. A source may return another one every time. */
+const REPEATS_MAX = 2
 
 export interface Caller {
   /** Sends a GET request and decodes its JSON response as `T`. */
@@ -140,7 +145,11 @@ export interface Caller {
     body?: ApiRequest['body'],
     streamed?: boolean,
   ): Promise<ApiResponse>
+  /** The token that a request with these options would have now; "" for none. */
+  token(options?: RequestOptions): Promise<string>
 }
+
+type SendArguments = Caller['send'] extends (...call: infer Call) => unknown ? Call : never
 
 /** How to reach one agent. */
 export interface AgentRoute {
@@ -148,12 +157,16 @@ export interface AgentRoute {
   transport: Transport
 }
 
-function routesOf({ address = DEFAULT_ADDRESS, addresses, transport = fetchTransport }: ClientOptions): AgentRoute[] {
+function routesOf({
+  address = DEFAULT_ADDRESS,
+  addresses,
+  transport = fetchTransport,
+}: Omit<ClientOptions, 'token'>): AgentRoute[] {
   return (addresses?.length ? addresses : [address]).map((each) => ({ address: each, transport }))
 }
 
 /** @param routes replace the addresses and the transport of `options` */
-export function makeCaller(options: ClientOptions = {}, routes = routesOf(options)): Caller {
+export function makeCaller(options: WithTokenSource<ClientOptions> = {}, routes = routesOf(options)): Caller {
   const failover = makeFailover(
     routes.map(({ address, transport }) => ({
       base: trimTrailing(address, '/'),
@@ -162,10 +175,9 @@ export function makeCaller(options: ClientOptions = {}, routes = routesOf(option
     })),
   )
   const clientTimeoutMs = options.timeoutMs ?? (routes.length > 1 ? RETRIED_TIMEOUT_MS : TIMEOUT_MS)
-  const send: Caller['send'] = (method, path, request = {}, parameters = {}, body, streamed) => {
+  const sendAs = (token: string, ...[method, path, request = {}, parameters = {}, body, streamed]: SendArguments) => {
     const headers: Record<string, string> = {}
-    const token = request.token ?? options.token
-    if (token !== undefined && token !== '') headers['X-Consul-Token'] = token
+    if (token !== '') headers['X-Consul-Token'] = token
     if (options.auth !== undefined) headers.Authorization = basicAuth(options.auth)
     const query = queryString({
       dc: (request.datacenter ?? options.datacenter) || undefined,
@@ -191,8 +203,34 @@ export function makeCaller(options: ClientOptions = {}, routes = routesOf(option
       return ms === undefined ? sendWith(signal) : withDeadline(sendWith, ms, name, signal)
     })
   }
+  const { token: source = '' } = options
+  const token = async (request: RequestOptions = {}, unknown?: string) => {
+    if (request.token !== undefined || typeof source !== 'function') return request.token ?? (source as string)
+    return tokenFrom(source, unknown, (request.timeoutMs ?? clientTimeoutMs) || SOURCE_TIMEOUT_MS, request.signal)
+  }
+  /** A refused request has had no effect, so a write is repeated too. */
+  async function sendWithSource(...[method, path, request, parameters, body, streamed]: SendArguments) {
+    let sent = await token(request)
+    let response = await sendAs(sent, method, path, request, parameters, body, streamed)
+    // A repeated logout would end the new token.
+    if (isStream(body) || path === '/v1/acl/logout') return response
+    for (let repeats = 0; repeats < REPEATS_MAX && response.status === 403; repeats++) {
+      const refused = sent
+      sent = await token(request, isUnknownToken(bodyText(response)) ? refused : undefined)
+      if (sent === refused) break
+      // Without blocking, or it could outlast this token too.
+      const now = method === 'GET' ? { ...parameters, index: undefined, hash: undefined } : parameters
+      response = await sendAs(sent, method, path, request && { ...request, index: 0 }, now, body, streamed)
+    }
+    return response
+  }
+  const send: Caller['send'] = (...call) => {
+    const fixed = call[2]?.token ?? source
+    return typeof fixed === 'function' ? sendWithSource(...call) : sendAs(fixed ?? '', ...call)
+  }
   return {
     send,
+    token: (request) => token(request),
     async read<T>(path: string, request?: ReadOptions, parameters?: Parameters) {
       const response = expectOk(await send('GET', path, request, parameters))
       return { value: decodeJson<T>(response), meta: queryMeta(response) }
@@ -240,6 +278,7 @@ export function queryMeta(response: ApiResponse): QueryMeta {
     knownLeader: response.header('X-Consul-KnownLeader') === 'true',
     lastContactMs: Number(response.header('X-Consul-LastContact') ?? 0),
     cacheHit: response.header('X-Cache')?.toLowerCase() === 'hit',
+    filteredByAcls: response.header('X-Consul-Results-Filtered-By-ACLs') === 'true',
   }
 }
 

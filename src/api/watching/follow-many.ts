@@ -1,5 +1,7 @@
 /** Follows several reads over one stream, since browsers open only six connections per host. A Proconsul extension. */
 import { type Caller, expectOk, type RequestOptions } from '../transport/client.ts'
+import { Backoff, pause } from '../transport/retry.ts'
+import { isUnknownToken } from '../transport/token.ts'
 
 /** The current result of one read. */
 export interface FollowedRead {
@@ -30,6 +32,24 @@ export async function* followMany(
   urls: readonly string[],
   { after, ...options }: FollowOptions = {},
 ): AsyncGenerator<FollowedRead> {
+  const backoff = new Backoff()
+  // The agent ends the stream of a deleted token, with a failure of each read. Its successor takes over.
+  for (let position = after, isReplaced = true; isReplaced;) {
+    isReplaced = false
+    const token = await caller.token(options)
+    for await (const read of stream(caller, urls, position, options)) {
+      const isRefused = read.Kind === 'failure' && isUnknownToken(String(read.Body))
+      isReplaced = isRefused && token !== (await caller.token(options))
+      if (isReplaced) break
+      if (!isRefused) backoff.reset()
+      position = read.mark
+      yield read
+    }
+    if (isReplaced) await pause(backoff.next(), options.signal)
+  }
+}
+
+async function* stream(caller: Caller, urls: readonly string[], after: string | undefined, options: RequestOptions) {
   const response = expectOk(await caller.send('GET', '/v1/follow', options, { url: urls, after }, undefined, true))
   const decoder = new TextDecoder()
   let text = ''

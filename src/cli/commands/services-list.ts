@@ -139,7 +139,11 @@ async function watch(
     return { value: isSame ? previous : value, meta, entries: value.length }
   }
   try {
-    const live = await keepLive(readChange, { stale, signal, onError, timeoutMs: RETRIED_TIMEOUT_MS }, onError)
+    const live = await keepLive(
+      readChange,
+      { stale, signal, onError, timeoutMs: RETRIED_TIMEOUT_MS },
+      { helper: 'services list', subject: '' },
+    )
     for await (const rows of live) {
       await show(rows)
       if (io.isOutClosed?.()) await live.stop()

@@ -51,6 +51,24 @@ suite('services without an agent', () => {
   })
   after(() => cluster.stop())
 
+  test('an update of tags and metadata leaves the checks as they are, and outlasts a removal', async () => {
+    const token = await tokenWith('retag', 'service "retag" { policy = "write" }\nnode "n9" { policy = "write" }')
+    const service = { Name: 'retag', Address: ADDRESS, Port: 1, Tags: ['a'], Checks: [{ CheckID: 'more', TTL: '1h' }] }
+    const announced = await connect({ address: urlOf(agent), token }).announce(service, { ...HOUR, node: 'n9' })
+    await direct.catalog.renew('n9', 'more', { status: 'passing' })
+    const state = async () => {
+      const { Service, Checks } = (await direct.health.service('retag')).value[0]!
+      return [Service.Tags, Service.Meta, ...Checks.map(({ Status }) => Status)]
+    }
+    await announced.update({ Tags: ['b'], Meta: { v: '2' } })
+    assert.deepEqual(await state(), [['b'], { v: '2' }, 'passing', 'passing'])
+    await assert.rejects(announced.update({ Meta: { 'not valid': '' } }), /metadata/)
+    await direct.catalog.deregister({ Node: 'n9', ServiceID: announced.id })
+    await announced.update({ Tags: ['c'] })
+    assert.deepEqual(await state(), [['c'], { v: '2' }, 'critical', 'passing'])
+    await announced.stop()
+  })
+
   test('the permission to renew follows the name of the service or node', async () => {
     const rules = 'service "old" { policy = "write" }\nnode "Renamed" { policy = "write" }'
     const { catalog } = connect({ address: urlOf(server), token: await tokenWith('renamed', rules) })

@@ -5,7 +5,16 @@
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { after, before, suite, type TestContext, test } from 'node:test'
-import { type Consul, connect, type Election, follow, type Leadership, LockConflict } from '../../../src/api/index.ts'
+import {
+  type Consul,
+  connect,
+  type Election,
+  fetchTransport,
+  follow,
+  type Leadership,
+  LockConflict,
+  type Transport,
+} from '../../../src/api/index.ts'
 import { Disposables } from '../../../src/base/disposables.ts'
 import { connect as connectNode } from '../../../src/client/index.ts'
 import { startFaultyProxy } from '../../support/faulty-proxy.ts'
@@ -132,6 +141,52 @@ const REQUESTS: Cases = {
 }
 
 const ANNOUNCE: Cases = {
+  async 'a report of critical outlasts heartbeats, also one that has begun, until the next report'(fixture) {
+    const [hasBegun, slowCheck] = [Promise.withResolvers<void>(), Promise.withResolvers<'passing'>()]
+    const sent: string[] = []
+    let checks = 0
+    function check() {
+      if (++checks !== 2) return 'passing'
+      hasBegun.resolve()
+      return slowCheck.promise
+    }
+    const transport: Transport = (request) => {
+      if (request.url.includes('/check/update/')) sent.push(Object.values(JSON.parse(String(request.body))).join())
+      return fetchTransport(request)
+    }
+    const consul = connect({ address: `http://127.0.0.1:${fixture.agent.ports.http}`, token: fixture.token, transport })
+    const announced = fixture.using(await consul.announce({ Name: 'held' }, { ttl: '150ms', check }))
+    await hasBegun.promise
+    sent.length = 0
+    await announced.report({ status: 'critical', output: 'draining' })
+    slowCheck.resolve('passing')
+    await fixture.until('three more heartbeats', async () => sent.length > 3)
+    assert.deepEqual(new Set(sent), new Set(['critical,draining']))
+    await announced.report('warning')
+    await fixture.until('the check counts again', async () => sent.at(-1) === 'passing,')
+  },
+
+  async 'tags and metadata change without a change of health, and a refused change is forgotten'(fixture) {
+    const { direct, until, using } = fixture
+    const service = { Name: 'tagged', Port: 1, Tags: ['a'], Meta: { v: '1' } }
+    const announced = using(await direct.announce(service, { ttl: LONG_TTL }))
+    const has = (expected: string) =>
+      until(expected, async () => {
+        const { Service } = (await direct.health.service('tagged', { passing: true })).value[0]!
+        return `${Service.Tags} ${Service.Meta?.v}` === expected
+      })
+    await Promise.all([announced.update({ Tags: ['b'] }), announced.update({ Meta: { v: '2' } })])
+    assert.equal((await direct.agent.health({ id: 'tagged' })).status, 'passing')
+    await has('b 2')
+    await assert.rejects(announced.update({ Tags: ['c'], Meta: { 'not valid': '' } }), { status: 400 })
+    await direct.agent.deregisterService('tagged')
+    await announced.report('passing')
+    await has('b 2')
+    await announced.stop()
+    await assert.rejects(announced.update({ Tags: [] }), /has been deregistered/)
+    assert.equal('tagged' in (await direct.agent.services()), false)
+  },
+
   async 'announce waits for an agent that is not up yet'(fixture, context) {
     const proxy = await proxied(context, fixture.agent)
     await proxy.set('down')
@@ -232,6 +287,19 @@ const LOCKS: Cases = {
 }
 
 const LIVE: Cases = {
+  async 'watchKey follows one key, and keeps its value if the new one cannot be decoded'({ direct, using }) {
+    const errors = errorEvents()
+    const key = using(await direct.watchKey('app/one', { decode: JSON.parse, onError: errors.onError }))
+    assert.equal(key.current, null)
+    await direct.kv.put('app/one-more', '0')
+    await direct.kv.put('app/one', '1')
+    await first(key, (value) => value === 1)
+    const [error] = await Promise.all([errors.next(), direct.kv.put('app/one', '{')])
+    assert.deepEqual([error.name, key.current], ['ApiDecodeError', 1])
+    await direct.kv.delete('app/one')
+    await first(key, (value) => value === null)
+  },
+
   async 'discover follows health and weights, and keeps its list through an outage'(fixture, context) {
     const { direct, token } = fixture
     const proxy = await proxied(context, fixture.agent)
@@ -325,6 +393,22 @@ const LIVE: Cases = {
 }
 
 const ELECT: Cases = {
+  async 'candidates and observers know the leader, and a released key names none'({ direct, using }) {
+    const observed = using(await direct.watchLeader('app/known'))
+    const [one, two] = [
+      using(await direct.elect('app/known', { value: 'one' })),
+      using(await direct.elect('app/known')),
+    ]
+    assert.deepEqual([observed.current, await two.leader()], [null, null])
+    await nextTerm(one)
+    const { Session: session } = (await direct.kv.get('app/known')).value!
+    assert.deepEqual(await two.leader(), { value: 'one', session })
+    assert.deepEqual(await first(observed, Boolean), { value: 'one', session })
+    await one.stop()
+    await first(observed, (leader) => leader === null)
+    assert.deepEqual([await one.leader(), (await direct.kv.getText('app/known')).value], [null, 'one'])
+  },
+
   async 'a leader outlasts an outage of its agent, is elected again after a loss, and hands over'(fixture, context) {
     const { direct, token } = fixture
     const key = 'app/leader/a'

@@ -6,6 +6,7 @@ import { promisify } from 'node:util'
 import { connect } from '../../../src/api/index.ts'
 import { clientSuite } from '../../e2e/library/client.suite.ts'
 import { healingSuite } from '../../e2e/library/healing.suite.ts'
+import { tokensSuite } from '../../e2e/library/tokens.suite.ts'
 import { startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL, realConsul } from '../../support/real-consul.ts'
 
@@ -14,6 +15,7 @@ const real = realConsul()
 
 clientSuite('Consul', { command: real, skip: NO_CONSUL })
 healingSuite(process.env.REAL_CONSUL_1_16 === undefined ? '1.8.7' : '1.16.4')
+tokensSuite('1.16.4')
 
 for (const [name, command] of Object.entries({ Proconsul: undefined, Consul: real })) {
   test(`on ${name}, the client's locks exclude those of \`consul lock\``, { skip: NO_CONSUL }, async (t) => {

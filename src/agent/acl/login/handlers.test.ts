@@ -6,9 +6,12 @@ import { makeCluster } from '../../../../test/support/cluster.ts'
 import { LOGIN_CHARS_MAX } from '../../../base/limits/table.ts'
 import { makeLog } from '../../../base/logging/log.ts'
 import { seededRandom } from '../../../base/random.ts'
+import { allowAll } from '../../../core/acl/authorizer.ts'
 import { identityOfAccount } from '../../../core/login/identity.ts'
+import { aclTokenMethods } from '../../../core/methods/acl/token.ts'
 import { requestUse } from '../../../core/methods/feature-uses.ts'
 import { withScheduler } from '../../../host/scheduler.ts'
+import type { AclToken } from '../../../model/acl/acl.ts'
 import { tokenHash } from '../../../model/acl/hash.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import { loginHandlers } from './handlers.ts'
@@ -21,9 +24,13 @@ const INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
 /**
  * Sets up an auth method that accepts any bearer token as a service account name and binds it to the role of that name.
  */
-function setup({ tokens = 'all' as 'all' | 'local' | 'none', global = false } = {}) {
+function setup({
+  tokens = 'all' as 'all' | 'local' | 'none',
+  global = false,
+  refusal = undefined as string | undefined,
+} = {}) {
   const cluster = makeCluster({ applied: 9 })
-  const env = { ...cluster.env, tokens }
+  const env = { ...cluster.env, tokens, featureRefusal: () => refusal }
   const grants = { Policies: null, ServiceIdentities: null, NodeIdentities: null }
   const role = { ID: ROLE, Name: 'web', Description: '', ...grants, Hash: null, ...INDEXES }
   cluster.apply({ type: 'ACLRoleSet', body: { Roles: [role], AllowMissingLinks: false } })
@@ -103,6 +110,23 @@ suite('logins', () => {
     world.apply({ type: 'ACLAuthMethodSet', body: { AuthMethods: [named] } })
     assert.equal((await login()).Name, 'kubernetes-web')
     assert.equal(requestUse('ACL.AuthMethodSet', { AuthMethod: named })?.feature, 'token-names')
+  })
+
+  test('only a login sets the identity of a token, and only if every server keeps it', async () => {
+    const { login, world } = setup()
+    const token = await login()
+    assert.equal(token.LoginIdentity, 'm: name=web namespace=n')
+    const written = (ACLToken: AclToken) => {
+      const args = { Datacenter: 'dc1', ACLToken }
+      const proposal = world.store.read((txn) =>
+        aclTokenMethods['ACL.TokenSet'].propose(txn, args, allowAll, world.env),
+      )
+      assert.ok(proposal.command.type === 'ACLTokenSet')
+      return proposal.command.body.Tokens![0]!.LoginIdentity
+    }
+    assert.equal(written({ ...token, LoginIdentity: 'forged' }), token.LoginIdentity)
+    assert.equal(written({ ...token, AccessorID: '', SecretID: '', AuthMethod: '' }), undefined)
+    assert.equal((await setup({ refusal: 'an older server' }).login()).LoginIdentity, undefined)
   })
 
   test('a login over the size of an HTTP one is refused before its token is parsed', async () => {
