@@ -93,7 +93,7 @@ const list = command({
       if (flags.format === 'json') printJson(io, value)
       else if (value.length === 0)
         io.err('No drains match the given query. Drains that the token may not read are hidden.')
-      else printColumns(io, [HEADER, ...value.map(rowOf)])
+      else printColumns(io, withLogins([HEADER, ...value.map(rowOf)], value))
       return 0
     })
   },
@@ -240,23 +240,18 @@ function printStarted(io: Io, drain: Drain): void {
 
 const HEADER = ['ID', 'Node', 'Service', 'Instance', 'Registered', 'Author', 'Started', 'Ends', 'Reason']
 
-function rowOf({
-  ID,
-  Node,
-  ServiceName,
-  ServiceID,
-  Registered,
-  Author,
-  Identity,
-  StartedAt,
-  EndsAt,
-  Reason,
-}: Drain): string[] {
-  const author = Identity ? `${Author} (${Identity})`.trimStart() : Author
+function rowOf({ ID, Node, ServiceName, ServiceID, Registered, Author, StartedAt, EndsAt, Reason }: Drain): string[] {
   const times = [StartedAt, EndsAt ?? ''].map(inSeconds)
-  return [ID, Node, ServiceName, ServiceID, Registered ? 'yes' : 'no', author, ...times, Reason].map(
+  return [ID, Node, ServiceName, ServiceID, Registered ? 'yes' : 'no', Author, ...times, Reason].map(
     (cell) => cell || '-',
   )
+}
+
+/** In a column of its own, since an author can be any text. */
+function withLogins(table: string[][], drains: readonly Drain[]): string[][] {
+  if (!drains.some(({ Identity }) => Identity)) return table
+  const column = ['Logged In As', ...drains.map(({ Identity }) => Identity ?? '-')]
+  return table.map((row, at) => row.toSpliced(-1, 0, column[at]!))
 }
 
 export const commands = { drain, 'drain list': list, 'drain start': start, 'drain stop': stop }

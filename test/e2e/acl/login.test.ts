@@ -187,6 +187,9 @@ suite('login', { timeout: 200_000 }, () => {
     const token = JSON.parse(body) as Token
     assert.deepEqual([token.AuthMethod, token.Description], ['sso', 'token created via OIDC login: {"from":"ui"}'])
     assert.deepEqual(token.ServiceIdentities, [{ ServiceName: 'ada' }])
+    const order = { Node: 'n', ServiceName: 'ada', ServiceID: 'ada', Reason: 'r', Force: true }
+    const started = await send('POST', '/v1/drains', order, token.SecretID)
+    assert.match(started.body, /"Identity": ?"sso: name=Ada sub=\w+"/)
 
     const failures: [Promise<{ status: number; body: string }>, RegExp][] = [
       [finish(callback), /Expired or missing OAuth state/],

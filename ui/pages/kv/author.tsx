@@ -35,7 +35,12 @@ export function useChangeColumns(datacenter: string, versions: readonly KVVersio
   const author = ({ AccessorID: id, Identity, Time }: KVVersion) => {
     if (id === '') return <span class="quiet">{Time === null ? texts.unknown : texts.system}</span>
     // A badge, which no token's description can imitate.
-    if (Identity) return <Badge title={`${Identity} (${id})`}>{Identity}</Badge>
+    if (Identity)
+      return (
+        <span class="kv-login">
+          <Badge title={`${Identity} (${id})`}>{Identity}</Badge>
+        </span>
+      )
     const Tag = names?.has(id) ? 'a' : 'span'
     return (
       <Tag
