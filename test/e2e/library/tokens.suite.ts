@@ -123,6 +123,8 @@ export function tokensSuite(kind: Kind): void {
       t.after(() => Promise.allSettled([announced.stop(), ...held.map((each) => each.release())]))
       const [values, instances] = [await prefixOf(t, consul, 'rot/v/'), await instancesOf(t, consul, 'rot')]
       const key = await observe(t, (options) => consul.watchKey('rot/v/a', options), String)
+      await instances.has('rot')
+      instances.seen.splice(0, instances.seen.length - 1)
       for (const [round, replace] of replacements.entries()) {
         const old = token
         token = await issue()
@@ -136,6 +138,7 @@ export function tokensSuite(kind: Kind): void {
         await announced.report('passing')
         await instances.has('rot')
       }
+      assert.deepEqual(instances.seen, ['rot', '', 'rot', '', 'rot', '', 'rot'])
       await announced.update({ Tags: ['new'] })
       await cluster.until('the tag', async () => (await root.health.service('rot', { tags: ['new'] })).value.length > 0)
       assert.deepEqual([...values.errors, ...key.errors, ...instances.errors], [])
