@@ -175,6 +175,9 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'unsynced-causes': {},
   'template-conditions': { 'prepared-queries': queryUse },
   'session-creators': {},
+  'login-identities': {
+    'acl-tokens': ({ LoginIdentity }) => (LoginIdentity ? { feature: 'login-identities' } : undefined),
+  },
   'check-updates': {},
   'token-rotation': {},
   'role-rules': { 'acl-policies': ({ Rules }) => (hasRoleRules(Rules) ? { feature: 'role-rules' } : undefined) },

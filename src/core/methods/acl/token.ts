@@ -12,8 +12,10 @@ import {
   type AclPolicy,
   type AclToken,
   ANONYMOUS_TOKEN_ID,
+  loginIdentityOf,
   ROOT_SECRETS,
   TOKEN_TTL_MIN,
+  withLoginIdentity,
 } from '../../../model/acl/acl.ts'
 import { policyHash, tokenHash } from '../../../model/acl/hash.ts'
 import type { AclTokenListed, AclTokenListRequest, ExpandedToken } from '../../../model/acl/methods.ts'
@@ -264,7 +266,7 @@ export function completedToken(txn: ReadTxn, requested: AclToken, env: Env): Acl
   const { now } = env
   const ExpirationTime = expiration(requested, now)
   return normalizeToken(txn, {
-    ...withSuccessor(requested, undefined),
+    ...withServerFields(requested),
     AccessorID,
     SecretID,
     CreateTime: timeOf(now),
@@ -297,12 +299,13 @@ function changedToken(txn: ReadTxn, requested: AclToken, env: Env): AclToken {
   }
   const { SecretID, AuthMethod, ExpirationTime, CreateTime } = before
   const changed = { ...requested, SecretID, AuthMethod, ExpirationTime, CreateTime }
-  return normalizeToken(txn, withSuccessor(changed, before.SuccessorID))
+  return normalizeToken(txn, withServerFields(changed, before))
 }
 
-/** Only a rotation sets the field, whatever a request says. */
-function withSuccessor({ SuccessorID: _, ...token }: AclToken, SuccessorID: string | undefined): AclToken {
-  return SuccessorID ? { ...token, SuccessorID } : token
+/** Only a rotation sets the successor, and only a login the identity, whatever a request says. */
+function withServerFields({ SuccessorID: _, ...requested }: AclToken, stored?: AclToken): AclToken {
+  const token = withLoginIdentity(requested, loginIdentityOf(stored))
+  return stored?.SuccessorID ? { ...token, SuccessorID: stored.SuccessorID } : token
 }
 
 function normalizeToken(txn: ReadTxn, token: AclToken): AclToken {
@@ -374,6 +377,6 @@ function filterOf(args: AclTokenListRequest): (token: AclToken) => boolean {
 }
 
 function tokenListEntry(token: AclToken, showSecrets: boolean): AclTokenListed {
-  const { Type: _type, Rules: _rules, ExpirationTTL: _ttl, ...rest } = token
+  const { Type: _type, Rules: _rules, ExpirationTTL: _ttl, LoginIdentity: _identity, ...rest } = token
   return showSecrets ? rest : { ...rest, SecretID: HIDDEN }
 }
