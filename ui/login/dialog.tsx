@@ -38,7 +38,7 @@ export function LoginDialog({ datacenter, ended, onClose }: LoginDialogProps) {
     onClose()
   }
   return (
-    <Dialog title={texts.logIn} onClose={onClose}>
+    <Dialog reach="browser" title={texts.logIn} onClose={onClose}>
       <div class="stack">
         {ended && (
           <Notice tone="warning" title={texts.ended[ended]}>

@@ -59,7 +59,7 @@ export interface KVRestore {
   Created: number
   Updated: number
   Deleted: number
-  /** The first 1,000 changes. */
+  /** Up to 1,000 changes, by key. Deletions have precedence, and then updates. */
   Changes: { Key: string; Action: 'create' | 'update' | 'delete' }[]
   /** The prefixes that `skipExcluded` left alone, if any. */
   Skipped?: string[]

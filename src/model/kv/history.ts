@@ -145,7 +145,7 @@ export interface KeyRestoreReply {
   Created: number
   Updated: number
   Deleted: number
-  /** The first `RESTORED_KEYS_LISTED` changes, by key. */
+  /** Up to `RESTORED_KEYS_LISTED` changes, by key. Deletions have precedence, and then updates. */
   Changes: RestoredKey[] | null
   /** The prefixes that `SkipExcluded` left alone. */
   Skipped?: string[] | null

@@ -213,7 +213,7 @@ suite('web UI: access control', { skip, timeout: 600_000 }, () => {
     await visit(`policies/${policy.ID}`)
     await shown(page.getByRole('table', { name: 'Used by' }), 'through role node-readers')
     await button(page, 'Delete').click()
-    await shown(page.getByRole('dialog'), '2 tokens and roles lose this access')
+    await page.getByRole('list', { name: 'This affects' }).getByRole('listitem').nth(1).waitFor()
   })
 
   test('warns before the token in use loses access, and does not offer to delete it', async () => {

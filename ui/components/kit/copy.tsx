@@ -3,8 +3,8 @@ import { Check, Copy as CopyIcon } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { Button } from './button.tsx'
-import { toast } from './overlays.tsx'
 import { useCommonTexts } from './texts.ts'
+import { toast } from './toasts.tsx'
 
 const COPIED_MS = 2000
 

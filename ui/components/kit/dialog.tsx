@@ -1,9 +1,10 @@
 /** Modal dialogs. The browser's `dialog` element traps the focus, and returns it when the dialog closes. */
 import { X } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
-import { useId, useLayoutEffect, useRef } from 'preact/hooks'
+import { useContext, useId, useLayoutEffect, useRef } from 'preact/hooks'
 import { Button } from './button.tsx'
 import { classes } from './icon.tsx'
+import { RouteContext } from './query.ts'
 import { useCommonTexts } from './texts.ts'
 
 /**
@@ -27,7 +28,15 @@ export function useModal(onClose: () => void) {
   return ref
 }
 
-interface DialogProps {
+/** Where a dialog's action takes effect, which it states below its title. */
+export interface Scope {
+  /** By default, that of the page. */
+  datacenter?: string | undefined
+  /** `replicated`: also in the datacenters with the same primary. `browser`: in none. Default: `datacenter`. */
+  reach?: 'datacenter' | 'replicated' | 'browser' | undefined
+}
+
+interface DialogProps extends Scope {
   title: string
   /** Called for Escape and the close button. The dialog is open until it is unmounted. */
   onClose(): void
@@ -37,12 +46,14 @@ interface DialogProps {
   children?: ComponentChildren
 }
 
-export function Dialog({ title, onClose, footer, wide, children }: DialogProps) {
+export function Dialog({ title, onClose, footer, wide, children, datacenter, reach = 'datacenter' }: DialogProps) {
+  const route = useContext(RouteContext)
   const texts = useCommonTexts()
   const id = useId()
   return (
     <dialog ref={useModal(onClose)} class={classes('dialog', wide && 'wide')} aria-labelledby={id}>
       <h2 id={id}>{title}</h2>
+      {reach !== 'browser' && <p class="dialog-scope quiet">{texts.reaches[reach](datacenter ?? route.datacenter)}</p>}
       {children && <div class="dialog-body">{children}</div>}
       {footer && <div class="actions dialog-footer">{footer}</div>}
       <div class="dialog-close">

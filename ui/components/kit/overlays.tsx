@@ -1,49 +1,51 @@
-/** Confirmations and toasts, which any code can raise. The shell renders them in `Overlays`. */
-import { X } from 'lucide-preact'
+/** Confirmations, which any code can raise. The shell renders them, and the toasts, in `Overlays`. */
 import type { ComponentChildren } from 'preact'
-import { useLayoutEffect, useState } from 'preact/hooks'
+import { useContext, useLayoutEffect, useState } from 'preact/hooks'
+import { type Lookup, Survey, SurveyView } from './affected.tsx'
 import { Button } from './button.tsx'
-import { Dialog } from './dialog.tsx'
-import { Icon } from './icon.tsx'
-import { NOTICE_ICONS } from './notice.tsx'
+import { Dialog, type Scope } from './dialog.tsx'
+import { RouteContext } from './query.ts'
 import { useCommonTexts } from './texts.ts'
+import { clearToasts, Toasts } from './toasts.tsx'
 
-const TOAST_MS = 8000
-const TOASTS_MAX = 3
-
-export interface Confirmation {
+export interface Confirmation extends Scope {
   /** The question, naming its object: "Delete key app/port?" */
   title: string
   body?: ComponentChildren
   /** The confirming button's label, a verb. */
   action?: string
   danger?: boolean
+  /** Find what refers to the object. The dialog lists that, and waits for it before it can be confirmed. */
+  affects?: readonly Lookup[] | undefined
+  /** Confirms without a dialog if `affects` shows that nothing is affected. */
+  onlyIfAffected?: boolean
 }
 
-interface ToastOptions {
-  tone?: keyof typeof NOTICE_ICONS
-  /** Such as Undo. A toast with an action, or a critical one, stays until it is closed. */
-  action?: { label: string; run(): void }
+interface Pending extends Confirmation {
+  id: number
+  survey: Survey | undefined
+  settle(confirmed: boolean): void
 }
 
-type Toast = ToastOptions & { id: number; text: string }
-
-let pending: (Confirmation & { id: number; settle(confirmed: boolean): void }) | undefined
-let toasts: readonly Toast[] = []
+let pending: Pending | undefined
 let lastId = 0
 let notify = () => {}
 
-/** @returns whether the user confirmed. Cancel has the focus. */
+/** @returns whether the user confirmed. Cancel has the focus, so a repeated Enter never confirms. */
 export function confirm(confirmation: Confirmation): Promise<boolean> {
   pending?.settle(false)
   return new Promise((resolve) => {
     const id = ++lastId
+    const { affects, onlyIfAffected } = confirmation
+    const survey = affects?.length ? new Survey(affects, () => notify()) : undefined
     const settle = (confirmed: boolean) => {
       if (pending?.id === id) pending = undefined
+      survey?.stop()
       notify()
       resolve(confirmed)
     }
-    pending = { ...confirmation, id, settle }
+    pending = { ...confirmation, id, survey, settle }
+    if (onlyIfAffected) void survey?.ready.then(() => survey.isClear && settle(true))
     notify()
   })
 }
@@ -55,71 +57,51 @@ export function cancelConfirmation(): void {
 
 export function clearOverlays(): void {
   cancelConfirmation()
-  toasts = []
-  notify()
-}
-
-/** Reports the outcome of an action. It outlives a navigation. */
-export function toast(text: string, options: ToastOptions = {}): void {
-  const id = ++lastId
-  toasts = [...toasts.filter((each) => each.action || each.text !== text), { ...options, id, text }].slice(-TOASTS_MAX)
-  if (options.action === undefined && options.tone !== 'critical') setTimeout(() => dismiss(id), TOAST_MS)
-  notify()
-}
-
-function dismiss(id: number): void {
-  toasts = toasts.filter((each) => each.id !== id)
-  notify()
+  clearToasts()
 }
 
 export function Overlays() {
-  const texts = useCommonTexts()
   const [, rerender] = useState({})
   useLayoutEffect(() => {
     notify = () => rerender({})
   }, [])
-  const asked = pending
+  const isUndecided = pending?.onlyIfAffected && pending.survey?.isReady === false
   return (
     <>
-      {asked && (
-        <Dialog
-          key={asked.id}
-          title={asked.title}
-          onClose={() => asked.settle(false)}
-          footer={
-            <>
-              <Button autofocus onClick={() => asked.settle(false)}>
-                {texts.cancel}
-              </Button>
-              <Button kind={asked.danger ? 'danger' : 'primary'} onClick={() => asked.settle(true)}>
-                {asked.action ?? texts.confirm}
-              </Button>
-            </>
-          }
-        >
-          {asked.body}
-        </Dialog>
-      )}
-      <div class="toasts" role="status" aria-atomic="false">
-        {toasts.map(({ id, text, tone = 'passing', action }) => (
-          <div key={id} class={`toast tone-${tone}`}>
-            <Icon of={NOTICE_ICONS[tone]} />
-            <span>{text}</span>
-            {action && (
-              <Button
-                small
-                onClick={() => {
-                  dismiss(id)
-                  action.run()
-                }}
-              >
-                {action.label}
-              </Button>
-            )}
-            <Button kind="ghost" small icon={X} label={texts.close} onClick={() => dismiss(id)} />
-          </div>
-        ))}
-      </div>
+      {pending && !isUndecided && <Question key={pending.id} {...pending} />}
+      <Toasts />
     </>
+  )
+}
+
+function Question({ title, body, action, danger, datacenter, reach, survey, settle }: Pending) {
+  const texts = useCommonTexts()
+  const route = useContext(RouteContext)
+  const footer = (
+    <>
+      <Button autofocus onClick={() => settle(false)}>
+        {texts.cancel}
+      </Button>
+      <Button
+        kind={danger ? 'danger' : 'primary'}
+        disabled={survey?.isReady === false}
+        // The second click of a double click was meant for the button that has opened this dialog.
+        onClick={(event) => event.detail < 2 && settle(true)}
+      >
+        {action ?? texts.confirm}
+      </Button>
+    </>
+  )
+  return (
+    <Dialog {...{ title, datacenter, reach, footer }} onClose={() => settle(false)}>
+      {survey ? (
+        <>
+          {body && <div class="stack">{body}</div>}
+          <SurveyView survey={survey} datacenter={datacenter ?? route.datacenter} />
+        </>
+      ) : (
+        body
+      )}
+    </Dialog>
   )
 }

@@ -1,6 +1,7 @@
 /**
  * The editor of the objects whose draft is a JSON document (documents.ts): a form, with a JSON view of the same draft.
  */
+
 import { Braces, TextCursorInput } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
 import { useState } from 'preact/hooks'
@@ -23,8 +24,9 @@ import {
   versionOf,
 } from './documents.ts'
 import { aclRead } from './links.ts'
-import { PATHS, type Stored, storeOf } from './store.ts'
+import { type Kind, PATHS, type Stored, storeOf } from './store.ts'
 import { useTexts } from './texts.ts'
+import { confirmRename, effectOf, type Identity } from './users.ts'
 
 interface DocumentOptions<S> {
   datacenter: string
@@ -91,14 +93,16 @@ export function DocumentForm<S extends object, D extends Document>(props: Docume
   const { document, problem } = check(kind, draft.value ?? '{}', draft.base ?? null)
   const isJson = wantsJson || children === undefined || document === undefined
   const others = document === undefined ? [] : otherFields(kind, document)
+  const stored: Identity = draft.base ?? {}
   const beforeSave = async () =>
-    !(draft.base && locksOut?.(JSON.parse(draftOf(kind, draft.base)), document as D)) || confirmLockout()
+    (kind !== 'roles' || (await confirmRename(datacenter, 'role', stored.Name, String(document?.Name ?? '')))) &&
+    (!(draft.base && locksOut?.(JSON.parse(draftOf(kind, draft.base)), document as D)) || confirmLockout())
   return (
     <DraftForm
       {...{ draft, beforeSave }}
       mayWrite={mayWrite === true}
       invalid={problem !== undefined}
-      deleteQuestion={name === undefined ? undefined : deleteQuestionOf(texts.kinds[kind].remove(name), deleteWarning)}
+      deleteQuestion={name === undefined ? undefined : deleteQuestionOf(datacenter, kind, stored, name, deleteWarning)}
     >
       {(text) => (
         <>
@@ -135,14 +139,20 @@ export function DocumentForm<S extends object, D extends Document>(props: Docume
 }
 
 /** @param warning what else the deletion affects */
-export function deleteQuestionOf(title: string, warning: ComponentChildren): Confirmation {
+export function deleteQuestionOf(
+  datacenter: string,
+  kind: Kind,
+  object: Identity,
+  name: string,
+  warning: ComponentChildren,
+): Confirmation {
   const body = (
     <div class="stack">
       {warning}
       <p>{useCommonTexts.current().irreversible}</p>
     </div>
   )
-  return { title, body }
+  return { title: useTexts.current().kinds[kind].remove(name), body, ...effectOf(datacenter, kind, object) }
 }
 
 export function confirmLockout(): Promise<boolean> {

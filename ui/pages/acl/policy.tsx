@@ -18,7 +18,7 @@ import { usePermissionState } from '../../permissions.ts'
 import { navigate } from '../../router.ts'
 import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
-import { confirmLockout, deleteQuestionOf } from './document-form.tsx'
+import { confirmLockout, deleteQuestionOf, LockoutWarning } from './document-form.tsx'
 import { useDatacenterOptions } from './grants.tsx'
 import { aclLink, aclRead, isBuiltin, MANAGEMENT_POLICY_ID, type ObjectProps } from './links.ts'
 import { ManagementBadge, useHasPolicy } from './marks.tsx'
@@ -26,7 +26,8 @@ import { draftOf, fromText, type PolicyDraft, requestOf, textOf } from './policy
 import { RuleWarnings } from './rule-warnings.tsx'
 import { storeOf } from './store.ts'
 import { useTexts } from './texts.ts'
-import { deleteWarningOf, UsedBy, useUsers } from './used-by.tsx'
+import { UsedBy } from './used-by.tsx'
+import { confirmRename } from './users.ts'
 
 const rule = (subject: string, level: string) => `${subject} {\n  policy = "${level}"\n}\n`
 /** In the order of their labels. */
@@ -60,11 +61,11 @@ export function PolicyPage({ datacenter, id }: ObjectProps) {
   })
   const policy = draft.latest ?? undefined
   const mayWrite = usePermissionState(datacenter, 'acl', 'write')
-  const users = useUsers(datacenter, 'policy', policy?.ID)
   const hasIt = useHasPolicy(datacenter, id ?? '')
   const own = useOwnToken()
   const isOwn = own !== undefined && hasIt(own)
   const beforeSave = async () => {
+    if (!(await confirmRename(datacenter, 'policy', draft.base?.Name, draft.value!.Name))) return false
     const effect = ({ Rules, Datacenters }: PolicyDraft) => JSON.stringify([Rules, Datacenters])
     return !isOwn || effect(draftOf(draft.base ?? null)) === effect(draft.value!) || confirmLockout()
   }
@@ -84,7 +85,7 @@ export function PolicyPage({ datacenter, id }: ObjectProps) {
           mayWrite={mayWrite === true}
           deleteQuestion={
             policy && !isBuiltin(id)
-              ? deleteQuestionOf(texts.kinds.policies.remove(policy.Name), deleteWarningOf(users, isOwn))
+              ? deleteQuestionOf(datacenter, 'policies', policy, policy.Name, isOwn && <LockoutWarning />)
               : undefined
           }
         >
@@ -93,7 +94,7 @@ export function PolicyPage({ datacenter, id }: ObjectProps) {
           )}
         </DraftForm>
       )}
-      {policy && <UsedBy datacenter={datacenter} users={users} />}
+      {policy && <UsedBy datacenter={datacenter} of="policy" object={policy} />}
     </>
   )
 }

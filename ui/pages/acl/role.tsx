@@ -2,20 +2,19 @@
 import type { AclRole } from '../../../src/api/index.ts'
 import { Card, Copy, Facts, PageHeader, TextField } from '../../components/kit/index.ts'
 import { useOwnToken } from '../../login/identity.ts'
-import { DocumentForm, useDocument } from './document-form.tsx'
+import { DocumentForm, LockoutWarning, useDocument } from './document-form.tsx'
 import { type GrantsDocument, removesGrants } from './documents.ts'
 import { Grants } from './grants.tsx'
 import { aclLink, linksTo, MANAGEMENT_POLICY_ID, type ObjectProps } from './links.ts'
 import { ManagementBadge } from './marks.tsx'
 import { useTexts } from './texts.ts'
-import { deleteWarningOf, UsedBy, useUsers } from './used-by.tsx'
+import { UsedBy } from './used-by.tsx'
 
 export function RolePage({ datacenter, id }: ObjectProps) {
   const texts = useTexts()
   const linkTo = (roleId?: string) => aclLink(datacenter, 'roles', ...(roleId ? [roleId] : []))
   const draft = useDocument<AclRole>({ datacenter, kind: 'roles', id, idOf: ({ ID }) => ID, linkTo })
   const role = draft.latest ?? undefined
-  const users = useUsers(datacenter, 'role', role?.ID)
   const isOwn = linksTo(useOwnToken()?.Roles, role?.ID)
   return (
     <>
@@ -29,7 +28,7 @@ export function RolePage({ datacenter, id }: ObjectProps) {
         {...{ datacenter, draft }}
         kind="roles"
         name={role?.Name}
-        deleteWarning={deleteWarningOf(users, isOwn)}
+        deleteWarning={isOwn && <LockoutWarning />}
         locksOut={(before, after) => isOwn && removesGrants(before, after)}
       >
         {(fields) => {
@@ -57,7 +56,7 @@ export function RolePage({ datacenter, id }: ObjectProps) {
           )
         }}
       </DocumentForm>
-      {role && <UsedBy datacenter={datacenter} users={users} />}
+      {role && <UsedBy datacenter={datacenter} of="role" object={role} />}
     </>
   )
 }

@@ -176,7 +176,7 @@ function TokenActions({ datacenter, token, isOwn }: { datacenter: string; token:
     }
   }
   const switchTo = async () => {
-    if (await confirm({ title: texts.useQuestion(name), body: texts.useHelp, action: texts.use }))
+    if (await confirm({ title: texts.useQuestion(name), body: texts.useHelp, action: texts.use, reach: 'browser' }))
       adopt(token.SecretID, token, datacenter)
   }
   return (

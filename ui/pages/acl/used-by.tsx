@@ -1,56 +1,49 @@
-/** The roles and tokens that link to a policy or role. */
-import { KeyRound, Users } from 'lucide-preact'
-import type { ComponentChildren } from 'preact'
+/** The roles, binding rules and tokens that refer to a policy or role. */
 import { useMemo } from 'preact/hooks'
-import type { AclRole, AclTokenListed } from '../../../src/api/index.ts'
-import { Card, LiveValue, RowName, Table } from '../../components/kit/index.ts'
+import type { AclBindingRule, AclRole, AclTokenListed } from '../../../src/api/index.ts'
+import { type Affected, Card, LiveValue, RowName, Table } from '../../components/kit/index.ts'
 import { type Live, useLive } from '../../live.ts'
-import { LockoutWarning } from './document-form.tsx'
-import { aclLink, aclRead, linksTo, tokenName } from './links.ts'
+import { aclRead, linksTo } from './links.ts'
 import { useTexts } from './texts.ts'
+import { useUserTexts } from './user-texts.ts'
+import { type Grant, grants, roleUsers, ruleUsers, tokenUsers } from './users.ts'
 
-interface User {
-  kind: 'roles' | 'tokens'
-  id: string
-  name: string
-  /** The role through which a token has the policy. */
-  role?: string | undefined
+interface UsedByProps {
+  datacenter: string
+  of: Grant
+  object: { ID: string; Name: string }
 }
 
-/** @param id undefined reads nothing */
-export function useUsers(datacenter: string, of: 'policy' | 'role', id: string | undefined): Live<User[]> {
-  const roles = useLive<AclRole[]>(id && of === 'policy' ? aclRead(datacenter, ['roles']) : undefined).value
-  const having = useMemo(() => (roles ?? []).filter(({ Policies }) => linksTo(Policies, id)), [roles, id])
-  // The API's filter finds only direct links.
-  const query: Record<string, string> = having.length > 0 ? {} : { [of]: id ?? '' }
-  const tokens = useLive<AclTokenListed[]>(
-    id && (of === 'role' || roles) ? aclRead(datacenter, ['tokens'], query) : undefined,
-  )
-  const value = useMemo(() => {
-    if (tokens.value === undefined) return undefined
-    const users = having.map(({ ID, Name }): User => ({ kind: 'roles', id: ID, name: Name }))
-    for (const token of tokens.value) {
-      const isDirect = linksTo(of === 'role' ? token.Roles : token.Policies, id)
-      const role = isDirect ? undefined : having.find(({ ID }) => linksTo(token.Roles, ID))?.Name
-      if (isDirect || role) users.push({ kind: 'tokens', id: token.AccessorID, name: tokenName(token), role })
-    }
-    return users
-  }, [tokens.value, having])
-  return { ...tokens, value }
-}
-
-export function UsedBy({ datacenter, users }: { datacenter: string; users: Live<User[]> }) {
+function useUsers({ datacenter, of, object: { ID, Name } }: UsedByProps): Live<Affected[]> {
   const texts = useTexts()
-  const name = ({ kind, id, name }: User) => (
-    <RowName href={aclLink(datacenter, kind, id)} icon={kind === 'roles' ? Users : KeyRound}>
-      {name}
-    </RowName>
+  const roles = useLive<AclRole[]>(of === 'policy' ? aclRead(datacenter, ['roles']) : undefined)
+  const rules = useLive<AclBindingRule[]>(aclRead(datacenter, ['binding-rules']))
+  const having = useMemo(() => (roles.value ?? []).filter(({ Policies }) => linksTo(Policies, ID)), [roles.value, ID])
+  // The API's filter finds only direct links.
+  const query: Record<string, string> = having.length > 0 ? {} : { [of]: ID }
+  const tokens = useLive<AclTokenListed[]>(
+    of === 'role' || roles.value ? aclRead(datacenter, ['tokens'], query) : undefined,
   )
-  const type = ({ kind, role }: User) =>
-    kind === 'roles' ? texts.bindTypes.role : role ? `${texts.token}, ${texts.throughRole(role)}` : texts.token
+  const value = useMemo(
+    () =>
+      tokens.value &&
+      rules.value && [
+        ...roleUsers(datacenter, having),
+        ...ruleUsers(datacenter, rules.value.filter(grants(of, Name, having))),
+        ...tokenUsers(datacenter, tokens.value, of, ID, having),
+      ],
+    [tokens.value, rules.value, having, Name, texts],
+  )
+  return { ...([roles, rules].find(({ failure }) => failure !== undefined) ?? tokens), value }
+}
+
+export function UsedBy(props: UsedByProps) {
+  const texts = useTexts()
+  const { unused } = useUserTexts()
+  const users = useUsers(props)
   const columns = [
-    { id: 'Name', header: texts.name, cell: name },
-    { id: 'Type', header: texts.type, cell: type },
+    { id: 'Name', header: texts.name, cell: ({ name, href }: Affected) => <RowName href={href}>{name}</RowName> },
+    { id: 'Type', header: texts.type, cell: ({ kind }: Affected) => kind },
   ]
   return (
     <div class="form">
@@ -60,23 +53,12 @@ export function UsedBy({ datacenter, users }: { datacenter: string; users: Live<
             <Table
               label={texts.usedBy}
               {...{ rows, columns }}
-              keyOf={({ id }) => id}
-              empty={<p class="quiet">{texts.unused}</p>}
+              keyOf={({ href }) => href!}
+              empty={<p class="quiet">{unused(props.datacenter)}</p>}
             />
           )}
         </LiveValue>
       </Card>
     </div>
-  )
-}
-
-/** What the confirmation of a deletion says about its effect. */
-export function deleteWarningOf(users: Live<User[]>, affectsOwn: boolean): ComponentChildren {
-  const count = users.value?.length ?? 0
-  return (
-    <>
-      {count > 0 && <p>{useTexts.current().inUse(count)}</p>}
-      {affectsOwn && <LockoutWarning />}
-    </>
   )
 }

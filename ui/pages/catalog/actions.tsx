@@ -12,6 +12,7 @@ import { agentOf, reasonOf } from '../../agent.ts'
 import { Button, type Confirmation, confirm, TextField, toast } from '../../components/kit/index.ts'
 import { usePermissionState } from '../../permissions.ts'
 import { settings } from '../../settings.ts'
+import { usersOfChecks } from '../lookups.ts'
 import { useActionTexts } from './action-texts.ts'
 import { useDrainTexts } from './drain-texts.ts'
 import { DrainDialog, DrainNotices } from './drains.tsx'
@@ -77,8 +78,9 @@ function InstanceButtons({ datacenter, instance }: { datacenter: string; instanc
         {source && <p>{texts.mayReturn(source)}</p>}
       </>
     )
+    const own = Checks.filter(({ ServiceID }) => ServiceID === Service.ID)
     return perform(
-      { title, body, action: texts.deregister, danger: true },
+      { title, body, affects: usersOfChecks(datacenter, Node.Node, own), action: texts.deregister, danger: true },
       () =>
         owner === 'own'
           ? agentOf(datacenter).agent.deregisterService(Service.ID, ownNode())

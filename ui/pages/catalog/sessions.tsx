@@ -1,4 +1,5 @@
 /** A node's lock sessions, which a token with `session:write` can invalidate. */
+
 import { LockKeyhole } from 'lucide-preact'
 import type { Session } from '../../../src/api/index.ts'
 import { agentOf, reasonOf } from '../../agent.ts'
@@ -15,6 +16,7 @@ import {
   useCommonTexts,
 } from '../../components/kit/index.ts'
 import { usePermission } from '../../permissions.ts'
+import { usersOfSession } from '../lookups.ts'
 import { useRead } from './reads.ts'
 import { useTexts } from './texts.ts'
 
@@ -33,7 +35,8 @@ export function Sessions({ datacenter, node }: { datacenter: string; node: strin
   async function invalidate({ ID, Name, Behavior }: Session): Promise<void> {
     const title = texts.invalidateQuestion(Name || ID)
     const body = Behavior === 'delete' ? texts.deletesKeys : texts.releasesLocks
-    if (!(await confirm({ title, body, action: texts.invalidate, danger: true }))) return
+    const affects = usersOfSession(datacenter, ID)
+    if (!(await confirm({ title, body, affects, action: texts.invalidate, danger: true }))) return
     try {
       await agentOf(datacenter).session.destroy(ID)
       toast(texts.invalidated)

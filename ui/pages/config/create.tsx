@@ -49,7 +49,8 @@ export function NewEntry({ datacenter, query }: { datacenter: string; query: URL
   const chooseKind = async (next: ConfigKind | '') => {
     if (next === '') return
     const isTemplate = kind !== undefined && text === templateText(kind, name ?? '')
-    const isAgreed = isTemplate || (await confirm({ title: texts.replaceText(next), action: texts.replace }))
+    const isAgreed =
+      isTemplate || (await confirm({ title: texts.replaceText(next), action: texts.replace, reach: 'browser' }))
     // An edit also resets the select if the user declined.
     draft.edit(isAgreed ? templateText(next, onlyName ? '' : (name ?? '')) : text)
   }

@@ -1,4 +1,5 @@
 /** The editor of an existing config entry. A save only ever writes this entry, and only the version that was opened. */
+
 import { FileQuestionMark, KeyRound } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { ConfigEntry } from '../../../src/api/index.ts'
@@ -10,6 +11,7 @@ import { linkTo, navigate } from '../../router.ts'
 import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
 import { syntaxError } from '../../values.ts'
+import { usersOfEntry } from '../lookups.ts'
 import { isSameEntry, targetOf, textOf } from './document.ts'
 import { type EntryId, isKind, KINDS, writeAccess } from './kinds.ts'
 import { PrimaryNotice, primaryConfig, useMayWrite } from './primary.tsx'
@@ -48,12 +50,13 @@ export function Entry({ datacenter, id }: EntryProps) {
   })
   const target = draft.value === undefined ? id : targetOf(draft.value)
   const isThis = typeof target !== 'string' && isSameEntry(target, id)
+  const effect = { reach: 'replicated', affects: usersOfEntry(datacenter, id) } as const
   // The servers find the entry whatever the case of its name, but apply it only to the service of exactly that name.
   const confirmSpelling = () => {
     const stored = draft.base?.Name
     if (typeof target === 'string' || !stored || stored === target.name) return true
     const question = { title: texts.respell(stored, target.name), body: texts.respellHelp(stored) }
-    return confirm({ ...question, action: texts.rename, danger: true })
+    return confirm({ ...question, ...effect, action: texts.rename, danger: true })
   }
   const create = linkTo(datacenter, ['config', 'new'], { kind, name })
   return (
@@ -77,7 +80,7 @@ export function Entry({ datacenter, id }: EntryProps) {
           mayWrite={mayWrite === true}
           invalid={!isThis}
           beforeSave={confirmSpelling}
-          deleteQuestion={{ title: texts.deleteQuestion(labelOf(id)), body: texts.deleteHelp }}
+          deleteQuestion={{ title: texts.deleteQuestion(labelOf(id)), body: texts.deleteHelp, ...effect }}
           missing={
             <Empty
               icon={FileQuestionMark}

@@ -230,6 +230,7 @@ function confirmReplacement(stored: Rule | undefined, next: Rule): Promise<boole
     ),
     action: texts.replace,
     danger: true,
+    reach: 'replicated',
   })
 }
 

@@ -22,7 +22,7 @@ export async function removeIntention(
 ): Promise<boolean> {
   const texts = useTexts.current()
   const ask = (title: string, body: ComponentChildren) =>
-    confirm({ title, body, action: useCommonTexts.current().delete, danger: true })
+    confirm({ title, body, action: useCommonTexts.current().delete, danger: true, datacenter, reach: 'replicated' })
   if (!(await ask(texts.deleteQuestion(pairLabel(pair)), <Outcome rule={shown} fallback={fallbackOf(all, pair)} />)))
     return false
   let seen: Rule | undefined = ruleOf(shown)

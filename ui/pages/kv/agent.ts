@@ -2,10 +2,9 @@
  * The API client of the KV pages. Like Consul, the agent redirects a read of the missing key `a//b` to `a/b`. This
  * client reports such a key as missing, so that no page shows or moves another one in its place.
  */
-import { type Consul, connect, fetchTransport, type Transport } from '../../../src/api/index.ts'
+import { type Consul, fetchTransport, type Transport } from '../../../src/api/index.ts'
 import { FEATURE_HEADER } from '../../../src/model/features.ts'
-import { getPreference } from '../../session.ts'
-import { API_ROOT } from '../../settings.ts'
+import { agentOf } from '../../agent.ts'
 
 /** A key with an empty, `.` or `..` segment. Around the last two, the client escapes the slashes. */
 const UNCLEAN_KEY = /\/v1\/kv(\/[^?]*)?(\/\/|%2F)/
@@ -25,12 +24,5 @@ const transport: Transport = async (original) => {
   return response.status === OPAQUE ? { status: 404, header, body: new Uint8Array() } : response
 }
 
-/** @param onFiltered called for each response from which ACLs removed keys. The anonymous token is not told. */
-export function kvAgent(datacenter: string, onFiltered?: () => void): Consul {
-  const observed: Transport = async (request) => {
-    const response = await transport(request)
-    if (response.header('x-consul-results-filtered-by-acls') === 'true') onFiltered?.()
-    return response
-  }
-  return connect({ address: API_ROOT, token: getPreference('token'), datacenter, transport: observed })
-}
+export const kvAgent = (datacenter: string, onFiltered?: () => void): Consul =>
+  agentOf(datacenter, onFiltered, transport)

@@ -9,8 +9,10 @@ import {
   confirm,
   Empty,
   LiveValue,
+  NameList,
   NoMatch,
   Notice,
+  RelativeTime,
   RowName,
   SearchBox,
   Table,
@@ -54,10 +56,10 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
     await reporting(action)
     setBusy(false)
   }
-  const restoreAll = async () => {
-    const question = { title: texts.restoreAllQuestion(rows.length), body: texts.restoreAllHelp, action: texts.restore }
-    if (await confirm(question)) await restoreDeleted(datacenter, rows)
-  }
+  // The keys that one write has deleted share its index. The newest deletion comes first.
+  const deletions = useMemo(() => Map.groupBy(rows, ({ ModifyIndex }) => ModifyIndex), [rows])
+  const [latest = NONE] = deletions.values()
+  const restoreTogether = (keys: readonly KVVersion[]) => run(() => restoreDeletion(datacenter, keys))
   if (state.value?.kind === 'unsupported') return <HistoryUnsupported reason={state.value.reason} />
   if (state.value === undefined && state.failure === undefined) return <LiveValue live={state}>{() => null}</LiveValue>
   const off = state.value?.kind === 'off' && (
@@ -78,6 +80,16 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
       >
         {texts.restore}
       </Button>
+      {deletions.get(row.ModifyIndex)!.length > 1 && (
+        <Button
+          small
+          kind="ghost"
+          icon={ArchiveRestore}
+          disabled={busy}
+          label={texts.restoreWith(row.Key.slice(name.length) || row.Key, deletions.get(row.ModifyIndex)!.length)}
+          onClick={() => restoreTogether(deletions.get(row.ModifyIndex)!)}
+        />
+      )}
       {!off && (
         <Button
           small
@@ -97,9 +109,9 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
           {off}
           <Toolbar count={[rows.length, all.length]}>
             <SearchBox placeholder={common.name} />
-            {mayWrite && rows.length > 1 && (
-              <Button icon={ArchiveRestore} busy={busy} onClick={() => run(restoreAll)}>
-                {texts.restoreAll(rows.length)}
+            {mayWrite && latest.length > 1 && (
+              <Button icon={ArchiveRestore} busy={busy} onClick={() => restoreTogether(latest)}>
+                {texts.restoreLatest(latest.length)}
               </Button>
             )}
           </Toolbar>
@@ -125,7 +137,7 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
                 id: 'actions',
                 header: common.actions,
                 hideHeader: true,
-                width: '8.5rem',
+                width: '10.5rem',
                 show: 'always',
                 cell: buttons,
               },
@@ -135,6 +147,25 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
       )}
     </LiveValue>
   )
+}
+
+/** @param keys those of one deletion */
+async function restoreDeletion(datacenter: string, keys: readonly KVVersion[]): Promise<void> {
+  const texts = useHistoryTexts.current()
+  const { Time } = keys[0]!
+  const body = (
+    <>
+      <p>{texts.restoreAllHelp}</p>
+      {Time && (
+        <p>
+          {texts.deletedAt} <RelativeTime time={Time} />
+        </p>
+      )}
+      <NameList title={texts.deletedKeys} items={keys.map(({ Key }) => Key)} />
+    </>
+  )
+  if (await confirm({ title: texts.restoreAllQuestion(keys.length), body, action: texts.restore }))
+    await restoreDeleted(datacenter, keys)
 }
 
 /** Writes each key's last value and flags, unless the key exists again. */
@@ -157,28 +188,29 @@ async function rollBack(datacenter: string, folder: string, at: number): Promise
   const restore = (dryRun: boolean) => kvAgent(datacenter).kv.restore(folder, { at, recurse: true, dryRun })
   const planned = await restore(true)
   const question = { title: texts.rollBackQuestion(folder, at), body: <Plan plan={planned} />, danger: true }
-  if (!(await confirm({ ...question, action: texts.rollBack }))) return
+  if (!(await confirm({ ...question, datacenter, action: texts.rollBack }))) return
   if (JSON.stringify(await restore(true)) !== JSON.stringify(planned)) throw new Error(texts.notRolledBack)
   const { Index } = await restore(false)
   const undo = { label: texts.undo, run: () => void reporting(() => rollBack(datacenter, folder, Index - 1)) }
-  toast(texts.rolledBack, { action: Index > 0 ? undo : undefined })
+  const detail = useCommonTexts.current().inDatacenter(folder || '/', datacenter)
+  toast(texts.rolledBack, { detail, action: Index > 0 ? undo : undefined })
 }
 
-const PLAN_KEYS_SHOWN = 10
-
+/** What is lost comes first. */
 function Plan({ plan: { Created, Updated, Deleted, Changes } }: { plan: KVRestore }) {
   const texts = useHistoryTexts()
+  const counts = { delete: Deleted, update: Updated, create: Created }
   return (
     <div class="stack">
       <p>{texts.plan(Created, Updated, Deleted)}</p>
-      <ul class="kv-plan">
-        {Changes.slice(0, PLAN_KEYS_SHOWN).map(({ Key, Action }) => (
-          <li key={Key}>
-            {texts.actions[Action]} <code>{Key}</code>
-          </li>
-        ))}
-        {Changes.length > PLAN_KEYS_SHOWN && <li>…</li>}
-      </ul>
+      {(['delete', 'update', 'create'] as const).map((action) => (
+        <NameList
+          key={action}
+          title={texts.actions[action]}
+          count={counts[action]}
+          items={Changes.filter(({ Action }) => Action === action).map(({ Key }) => Key)}
+        />
+      ))}
     </div>
   )
 }

@@ -1,7 +1,7 @@
 /** Deletes keys and folders after a confirmation, and offers to undo that. */
 import type { KVPair } from '../../../src/api/index.ts'
 import { reasonOf } from '../../agent.ts'
-import { type Confirmation, confirm, toast, useCommonTexts } from '../../components/kit/index.ts'
+import { type Confirmation, confirm, NameList, toast, useCommonTexts } from '../../components/kit/index.ts'
 import { kvAgent } from './agent.ts'
 import { isFolder } from './paths.ts'
 import { agentClock } from './requests.ts'
@@ -35,27 +35,29 @@ export function deleteQuestion({ Key, Session }: KVPair): Confirmation {
 }
 
 /** Keys that have been created again are not overwritten. */
-export function offerUndo(datacenter: string, deleted: readonly KVPair[]): void {
+export function offerUndo(datacenter: string, name: string, deleted: readonly KVPair[]): void {
   const texts = useTexts.current()
   const run = async () => {
     const outcome = await reporting(() => writeKeys(kvAgent(datacenter), agentClock, deleted, false))
-    if (outcome === undefined) offerUndo(datacenter, deleted)
+    if (outcome === undefined) offerUndo(datacenter, name, deleted)
     else reportRestored(outcome)
   }
-  toast(texts.deleted(deleted.length), { action: { label: texts.undo, run } })
+  const bytes = deleted.reduce((sum, { Key, Value }) => sum + Key.length + Value.length, 0)
+  const detail = useCommonTexts.current().inDatacenter(name, datacenter)
+  toast(texts.deleted(deleted.length), { detail, action: { label: texts.undo, run, bytes } })
 }
 
 /** @returns whether the key or folder was deleted */
 export async function deleteByName(datacenter: string, name: string): Promise<boolean> {
   const deleted = await reporting(() => (isFolder(name) ? deleteFolder : deleteKey)(datacenter, name))
-  if (deleted !== undefined) offerUndo(datacenter, deleted)
+  if (deleted !== undefined) offerUndo(datacenter, name, deleted)
   return deleted !== undefined
 }
 
 async function deleteKey(datacenter: string, key: string): Promise<KVPair[] | undefined> {
   const { kv } = kvAgent(datacenter)
   const pair = (await kv.get(key)).value
-  if (pair === null || !(await confirm(deleteQuestion(pair)))) return undefined
+  if (pair === null || !(await confirm({ ...deleteQuestion(pair), datacenter }))) return undefined
   if (!(await kv.delete(key, { cas: pair.ModifyIndex }))) throw new Error(useTexts.current().changedMeanwhile(key))
   return [pair]
 }
@@ -65,9 +67,16 @@ async function deleteFolder(datacenter: string, folder: string): Promise<KVPair[
   const texts = useTexts.current()
   const consul = kvAgent(datacenter)
   let names = new Set((await consul.kv.keys(folder)).value)
-  for (let body = texts.deleteHelp; ; body = texts.keysAdded) {
+  for (let help = texts.deleteHelp; ; help = texts.keysAdded) {
     const title = texts.deleteFolder(folder, names.size)
-    if (!(await confirm({ title, body, action: useCommonTexts.current().delete, danger: true }))) return undefined
+    const body = (
+      <>
+        <p>{help}</p>
+        <NameList title={texts.keys} items={[...names]} />
+      </>
+    )
+    const action = useCommonTexts.current().delete
+    if (!(await confirm({ title, body, action, datacenter, danger: true }))) return undefined
     const pairs = await treeOf(consul, folder)
     if (pairs.every(({ Key }) => names.has(Key))) {
       await consul.kv.delete(folder, { recurse: true })

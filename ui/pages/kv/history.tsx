@@ -119,7 +119,10 @@ function Versions({ datacenter, name, all, limit, mayWrite, onMore, onRestored }
         <Diff label={texts.restoreChanges} {...compared(current, version)} />
       </div>
     )
-    if (!(await confirm({ title: texts.restoreQuestion(version.ModifyIndex), body, action: texts.restore }))) return
+    if (
+      !(await confirm({ title: texts.restoreQuestion(version.ModifyIndex), body, datacenter, action: texts.restore }))
+    )
+      return
     if (!(await saveDraft(datacenter, name, draftOf(version), current))) throw new Error(texts.notRestored)
     toast(texts.versionRestored(version.ModifyIndex))
     setChosen({})

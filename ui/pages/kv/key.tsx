@@ -54,7 +54,7 @@ export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
     write: (value, base) => saveDraft(datacenter, name, value, base),
     remove: (base) => kvAgent(datacenter).kv.delete(name, { cas: base.ModifyIndex }),
     onRemoved(base) {
-      offerUndo(datacenter, [base])
+      offerUndo(datacenter, name, [base])
       navigate(linkToKey(datacenter, parentOf(name)), { saved: true })
     },
   })

@@ -1,4 +1,5 @@
 /** The session that holds a key's lock, which can be invalidated. */
+
 import { Lock } from 'lucide-preact'
 import type { Session } from '../../../src/api/index.ts'
 import { formatGoDuration } from '../../../src/base/go/duration.ts'
@@ -6,6 +7,7 @@ import { Button, Card, Copy, confirm, Facts, toast, useCommonTexts } from '../..
 import { useLive } from '../../live.ts'
 import { usePermission } from '../../permissions.ts'
 import { linkTo } from '../../router.ts'
+import { usersOfSession } from '../lookups.ts'
 import { kvAgent } from './agent.ts'
 import { reporting } from './deletion.tsx'
 import { useTexts } from './texts.ts'
@@ -19,7 +21,8 @@ export function LockCard({ datacenter, session: id }: { datacenter: string; sess
   const invalidate = async () => {
     const body = session!.Behavior === 'delete' ? texts.invalidateDeletes : texts.invalidateReleases
     const title = texts.invalidateQuestion(session!.Name || id)
-    if (!(await confirm({ title, body, action: texts.invalidate, danger: true }))) return
+    const affects = usersOfSession(datacenter, id)
+    if (!(await confirm({ title, body, affects, action: texts.invalidate, danger: true }))) return
     await kvAgent(datacenter).session.destroy(id)
     toast(texts.invalidated)
   }

@@ -47,3 +47,11 @@ export function targetOf(path: readonly string[], hasEditFlag: boolean): Target 
   const isWhole = segments.length === 1 || (segments.length === 2 && before.endsWith('/'))
   return { page: 'create', name: isWhole ? before : `${before}/`, earlier: whole }
 }
+
+/** The deepest folder that contains all these keys. */
+export function commonFolder(keys: readonly string[]): string {
+  const folderOf = (key: string) => key.slice(0, key.lastIndexOf('/') + 1)
+  let folder = folderOf(keys[0] ?? '')
+  for (const key of keys) while (!key.startsWith(folder)) folder = folderOf(folder.slice(0, -1))
+  return folder
+}

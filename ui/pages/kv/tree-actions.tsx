@@ -7,6 +7,7 @@ import {
   Checkbox,
   confirm,
   Icon,
+  NameList,
   Notice,
   Popover,
   TextField,
@@ -21,7 +22,7 @@ import { deleteByName, reporting } from './deletion.tsx'
 import { exported, type Key, readExported } from './exports.ts'
 import { FormDialog } from './form-dialog.tsx'
 import { baseName, type KvProps } from './frame.tsx'
-import { isFolder, parentOf } from './paths.ts'
+import { commonFolder, isFolder, parentOf } from './paths.ts'
 import { agentClock } from './requests.ts'
 import { useTexts } from './texts.ts'
 import { garbledNames, moveKeys, renamed, treeOf, writeKeys } from './trees.ts'
@@ -107,10 +108,28 @@ function ImportDialog({ datacenter, keys, onClose }: { datacenter: string; keys:
     const notes = [skipped.length > 0 && texts.existing(skipped), expired > 0 && texts.expired(expired)].filter(Boolean)
     toast([texts.imported(done), ...notes].join(' '), { tone: notes.length > 0 ? 'critical' : 'passing' })
   }
+  const existing = useRequest(overwrite ? datacenter : undefined, async (signal) => {
+    const names = new Set(keys.map(({ Key }) => Key))
+    const { value } = await kvAgent(datacenter).kv.keys(commonFolder([...names]), { signal })
+    return value.filter((key) => names.has(key))
+  })
+  const isChecking = overwrite && existing.value === undefined && existing.failure === undefined
   return (
-    <FormDialog title={texts.importQuestion(keys.length)} action={texts.import} run={run} onClose={onClose}>
+    <FormDialog
+      title={texts.importQuestion(keys.length)}
+      action={texts.import}
+      invalid={isChecking}
+      run={run}
+      onClose={onClose}
+    >
       <p>{texts.importHelp(keys.map(({ Key }) => Key))}</p>
       <Checkbox label={texts.overwrite} checked={overwrite} onChange={setOverwrite} />
+      {existing.value && <NameList title={texts.overwritten} items={existing.value} />}
+      {existing.failure && (
+        <Notice tone="warning" title={texts.overwrittenUnknown}>
+          {existing.failure}
+        </Notice>
+      )}
     </FormDialog>
   )
 }

@@ -49,7 +49,7 @@ function AllowButton({ datacenter, pair, href }: { datacenter: string; pair: Pai
   if (!useMayWrite(intentionAccess(pair.destination))) return null
   const allow = async () => {
     const question = { title: texts.allowQuestion(pairLabel(pair)), body: texts.allowHelp, action: words.create }
-    if (!(await confirm(question))) return
+    if (!(await confirm({ ...question, reach: 'replicated' }))) return
     setBusy(true)
     try {
       const refusal = await commit(await primaryConfig(datacenter), {

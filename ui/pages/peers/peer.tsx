@@ -1,4 +1,5 @@
 /** The page of one peer: its state, what can be done about it, and its tabs. */
+
 import { useState } from 'preact/hooks'
 import type { Peering } from '../../../src/api/index.ts'
 import { agentOf, reasonOf } from '../../agent.ts'
@@ -19,6 +20,7 @@ import {
 import { usePermission } from '../../permissions.ts'
 import { linkTo, navigate } from '../../router.ts'
 import { settings } from '../../settings.ts'
+import { usersOfPeer } from '../lookups.ts'
 import { EstablishDialog, GenerateDialog } from './dialogs.tsx'
 import { isDialer, isState } from './model.ts'
 import { PeerState } from './state.tsx'
@@ -139,7 +141,8 @@ async function remove({ ID, Name, StreamStatus }: Peering): Promise<void> {
     StreamStatus?.ExportedServices?.length ?? 0,
   )
   const action = useCommonTexts.current().delete
-  if (!(await confirm({ title: texts.deleteQuestion(Name), body, action, danger: true }))) return
+  const affects = usersOfPeer(settings.datacenter, Name)
+  if (!(await confirm({ title: texts.deleteQuestion(Name), body, action, affects, danger: true }))) return
   const { peering } = agentOf(settings.datacenter)
   try {
     // The API deletes by name, without a condition.

@@ -1,4 +1,5 @@
 /** One prepared query: its definition as JSON, and its result. */
+
 import { Play } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { PreparedQuery } from '../../../src/api/index.ts'
@@ -8,6 +9,7 @@ import {
   Button,
   Card,
   Copy,
+  confirm,
   LiveValue,
   PageHeader,
   Table,
@@ -22,6 +24,7 @@ import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
 import { syntaxError } from '../../values.ts'
 import { addressOf } from '../catalog/filters.ts'
+import { usersOfQuery } from '../lookups.ts'
 import { useTexts } from './texts.ts'
 
 const TEMPLATE: PreparedQuery = {
@@ -77,6 +80,13 @@ export function QueryPage({ datacenter, id }: { datacenter: string; id: string |
   // A query without a name is protected only by its ID.
   const mayWrite = usePermission(datacenter, 'query', 'write', query?.Name) || !hasName
   const title = id === undefined ? texts.newQuery : query?.Name || id
+  const affects = usersOfQuery(datacenter, title)
+  const confirmRename = (text: string) => {
+    const name = String((JSON.parse(text) as PreparedQuery).Name ?? '')
+    if (!query?.Name || query.Name.toLowerCase() === name.toLowerCase()) return true
+    const question = { title: common.renameQuestion(query.Name, name || '""'), body: texts.renameHelp, affects }
+    return confirm({ ...question, action: common.rename, danger: true })
+  }
   return (
     <>
       <PageHeader
@@ -90,7 +100,10 @@ export function QueryPage({ datacenter, id }: { datacenter: string; id: string |
           mayWrite={mayWrite}
           invalid={!draft.value?.trimStart().startsWith('{') || syntaxError('json', draft.value) !== undefined}
           saveLabel={id === undefined ? common.create : undefined}
-          deleteQuestion={id && texts.deleteQuestion(title)}
+          deleteQuestion={
+            id && { title: texts.deleteQuestion(title), body: `${texts.deleteHelp} ${common.irreversible}`, affects }
+          }
+          beforeSave={confirmRename}
         >
           {(text) => (
             <>

@@ -154,6 +154,13 @@ function validRule(rule: RetentionRule): RetentionRule {
   return { Prefix, Versions, AgeMs, Bytes: Bytes || RETENTION_BYTES_DEFAULT }
 }
 
+/** If there are too many to list, creations are left out first, and deletions last. The order stays. */
+function mostDestructive(changes: readonly RestoredKey[]): RestoredKey[] {
+  const ranked = ['delete', 'update', 'create'].flatMap((action) => changes.filter(({ Action }) => Action === action))
+  const kept = new Set(ranked.slice(0, RESTORED_KEYS_LISTED))
+  return changes.filter((change) => kept.has(change))
+}
+
 /**
  * Finds the writes that give a key or tree the values and flags that it had at a point, and passes them to `write`.
  * Discard them if the reply has `Gone` or `Conflict`.
@@ -165,7 +172,7 @@ export function* planRestore(
   authorizer: Authorizer,
   write: (op: RestoreOp) => void,
 ): Slices<KeyRestoreReply> {
-  const Changes: RestoredKey[] = []
+  const listed: RestoredKey[] = []
   const counts = { create: 0, update: 0, delete: 0 }
   let Conflict = ''
   /** Whether a key has changed that the token cannot read. Neither its name nor its values may affect the reply. */
@@ -184,7 +191,7 @@ export function* planRestore(
     }
     const Action = past === undefined ? 'delete' : current === undefined ? 'create' : 'update'
     counts[Action] += 1
-    if (Changes.length < RESTORED_KEYS_LISTED) Changes.push({ Key, Action })
+    if (counts[Action] <= RESTORED_KEYS_LISTED) listed.push({ Key, Action })
     const { Value = null, Flags = 0n } = past ?? {}
     const { LockIndex = 0, ModifyIndex = 0 } = current ?? {}
     write({ Verb: past === undefined ? 'delete-cas' : 'cas', DirEnt: { Key, Value, Flags, LockIndex, ModifyIndex } })
@@ -194,6 +201,7 @@ export function* planRestore(
   const Gone = yield* changedSince(txn, args.Key, args.Recurse, pointOf(args), visible, visit, skipped)
   if (isHidden) requirePermission(authorizer, 'key', 'write-prefix', args.Key)
   if (Gone !== null || Conflict !== '') return { ...NOT_RESTORED, Gone, Conflict: Gone === null ? Conflict : '' }
+  const Changes = mostDestructive(listed)
   const reply = { ...NOT_RESTORED, Created: counts.create, Updated: counts.update, Deleted: counts.delete, Changes }
   return skipped.length === 0 ? reply : { ...reply, Skipped: skipped.map(({ limits }) => limits.Prefix) }
 }
