@@ -27,6 +27,8 @@ export interface TimedCheck<Timestamp = WallMs> {
 export interface HealthChange<Timestamp = WallMs> extends TimedCheck<Timestamp> {
   /** The status before; "" if the check was registered. */
   Previous: string
+  /** Set if the check of a drain or of maintenance was removed with its instance or node, which does not end either. */
+  WithTarget?: boolean
 }
 
 export interface HealthHistory<Timestamp = WallMs> {

@@ -167,7 +167,7 @@ export const indexedHealthHistory = struct<IndexedHealthHistory & Consistency>({
   ...QUERY_META,
   Failing: filled(list(struct<TimedCheck>(TIMED_CHECK)), () => []),
   FailingCount: int,
-  Changes: filled(list(struct<HealthChange>({ ...TIMED_CHECK, Previous: text })), () => []),
+  Changes: filled(list(struct<HealthChange>({ ...TIMED_CHECK, Previous: text, WithTarget: sparse(bool) })), () => []),
   RecordedSince: int,
   Complete: bool,
 })

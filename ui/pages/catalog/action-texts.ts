@@ -43,14 +43,14 @@ export const useActionTexts = defineTexts({
     deregister: '注销',
     deregisterQuestion: (id, node) => `要注销 ${node} 上的 ${id} 吗？`,
     deregisterHelp: {
-      own: 'agent 将移除此实例及其检查。如果它由配置文件定义，下次重新加载或重启时会恢复。',
-      dead: '此实例及其检查将从目录中移除。如果其 agent 恢复，会重新注册它们。摘流则在那时仍然有效。',
+      own: '代理将移除此实例及其检查。如果它由配置文件定义，下次重新加载或重启时会恢复。',
+      dead: '此实例及其检查将从目录中移除。如果其代理恢复，会重新注册它们。摘流则在那时仍然有效。',
       none: '此实例及其检查将从目录中移除。',
     },
     mayReturn: (source) => `它由 ${source} 注册，可能会被再次注册。`,
     deregistered: (id) => `已注销 ${id}`,
     otherAgent: (node) =>
-      `${node} 上的 agent 会重新注册此实例。要永久移除它，请在该节点上运行 consul services deregister。要在这里让它停止接收流量，请对它摘流。`,
+      `${node} 上的代理会重新注册此实例。要永久移除它，请在该节点上运行 consul services deregister。要在这里让它停止接收流量，请对它摘流。`,
     drainInstead: '改为摘流',
     imported: '此实例是导入的，维护和注销需在对等集群中进行。',
     server: '此注册由服务器管理，没有维护模式，也不能注销。',

@@ -1,98 +1,32 @@
-/** The dialog that drains an instance or a node, and the notices of the drains that apply to one. */
-import { useId, useState } from 'preact/hooks'
-import type { Drain, HealthCheck } from '../../../src/api/index.ts'
+/** The notices of drains, with the button that stops one. */
+import { useState } from 'preact/hooks'
+import { ApiError, type Drain, type HealthCheck, UnsupportedFeatureError } from '../../../src/api/index.ts'
 import type { DrainTarget } from '../../../src/model/catalog/drain.ts'
 import { drainIdOf } from '../../../src/model/catalog/drain-check.ts'
 import { agentOf, reasonOf } from '../../agent.ts'
-import {
-  Button,
-  confirm,
-  Dialog,
-  Facts,
-  Notice,
-  RelativeTime,
-  SelectField,
-  TextField,
-  toast,
-  useCommonTexts,
-} from '../../components/kit/index.ts'
+import { Button, confirm, Facts, Notice, RelativeTime, toast, useCommonTexts } from '../../components/kit/index.ts'
 import { usePermissionState } from '../../permissions.ts'
 import { useDrainTexts } from './drain-texts.ts'
-import { useOptionalRead } from './reads.ts'
+import { isUnsupported, useOptionalRead } from './reads.ts'
 
-const nameOf = ({ Node, ServiceID }: DrainTarget) => ServiceID || Node
+const ABSENT_SHOWN = 3
 
-interface DialogProps {
-  datacenter: string
-  target: DrainTarget
-  onClose(): void
-}
+export const nameOf = ({ Node, ServiceID }: DrainTarget): string => ServiceID || Node
+/** The catalog ignores the case of names. */
+export const isSameName = (a: string, b: string): boolean => a.toLowerCase() === b.toLowerCase()
 
-export function DrainDialog({ datacenter, target, onClose }: DialogProps) {
-  const texts = useDrainTexts()
-  const common = useCommonTexts()
-  const form = useId()
-  const [reason, setReason] = useState('')
-  const [author, setAuthor] = useState('')
-  const [duration, setDuration] = useState('')
-  const [isBusy, setBusy] = useState(false)
-  const [lacksReason, setLacksReason] = useState(false)
-  const [failure, setFailure] = useState('')
-  /** The services that the user was warned of. The next attempt then forces the drain. */
-  const [lastHealthy, setLastHealthy] = useState<readonly string[]>([])
-  const Force = lastHealthy.length > 0
-
-  async function submit(event: Event): Promise<void> {
-    event.preventDefault()
-    setLacksReason(reason.trim() === '')
-    if (reason.trim() === '' || isBusy) return
-    const { drains } = agentOf(datacenter)
-    const request = { ...target, Reason: reason.trim(), Author: author.trim(), Duration: duration || undefined, Force }
-    setBusy(true)
-    setFailure('')
-    try {
-      const endangered = Force ? [] : (await drains.start({ ...request, DryRun: true })).LastHealthy
-      if (endangered.length > 0) return setLastHealthy(endangered)
-      await drains.start(request)
-      toast(texts.started(nameOf(target)))
-      onClose()
-    } catch (error) {
-      setFailure(reasonOf(error))
-    } finally {
-      setBusy(false)
-    }
-  }
-
-  const durations = Object.entries(texts.durations).map(([value, label]) => ({ value, label }))
-  const footer = (
-    <>
-      <Button onClick={onClose}>{common.cancel}</Button>
-      <Button kind={Force ? 'danger' : 'primary'} type="submit" form={form}>
-        {Force ? texts.force : texts.drain}
-      </Button>
-    </>
+/** Why a drain was not started or stopped, in the user's language. Only a rare cause needs the agent's own words. */
+export function drainFailure(error: unknown): string {
+  const { failures } = useDrainTexts.current()
+  const reason = reasonOf(error)
+  if (error instanceof UnsupportedFeatureError || isUnsupported(reason)) return failures.unsupported
+  if (
+    error instanceof TypeError ||
+    /No cluster leader|No path to datacenter|No known Consul servers|Remote DC has no server/i.test(reason)
   )
-  return (
-    <Dialog title={texts.question(nameOf(target))} onClose={onClose} footer={footer}>
-      <form id={form} class="stack" onSubmit={submit}>
-        <p>{target.ServiceID === '' ? texts.nodeHelp : texts.help}</p>
-        <TextField
-          label={texts.reason}
-          value={reason}
-          onChange={setReason}
-          error={lacksReason ? texts.needsReason : undefined}
-        />
-        <TextField label={texts.author} value={author} onChange={setAuthor} />
-        <SelectField label={texts.duration} value={duration} options={durations} onChange={setDuration} />
-        {Force && (
-          <Notice tone="warning">
-            {texts.lastHealthy(lastHealthy.map((name) => name || texts.unreadable).join(', '))}
-          </Notice>
-        )}
-        {failure && <Notice tone="critical">{failure}</Notice>}
-      </form>
-    </Dialog>
-  )
+    return failures.unreachable
+  const status = error instanceof ApiError ? error.status : 0
+  return status === 403 || status === 404 || status === 409 ? failures[status] : failures.other(reason)
 }
 
 interface NoticesProps {
@@ -115,18 +49,57 @@ export function DrainNotices({ datacenter, node, checks }: NoticesProps) {
   )
 }
 
+interface AbsentProps {
+  datacenter: string
+  /** Each narrows the selection. */
+  node?: string
+  service?: string
+  id?: string
+}
+
+/** The drains of what is not in the catalog now, such as the node of a stopped agent. They have no check. */
+export function AbsentDrains({ datacenter, node, service, id }: AbsentProps) {
+  const common = useCommonTexts()
+  const [limit, setLimit] = useState(ABSENT_SHOWN)
+  // An instance is also drained with its node.
+  const { value = [] } = useOptionalRead<Drain[]>(datacenter, 'drains', node ? { node } : { service })
+  const drains = value.filter(
+    ({ Registered, ServiceID }) => !Registered && (id === undefined || ServiceID === '' || isSameName(ServiceID, id)),
+  )
+  return (
+    <>
+      {drains.slice(0, limit).map((drain) => (
+        <DrainNotice key={drain.ID} datacenter={datacenter} drain={drain} />
+      ))}
+      {drains.length > limit && (
+        <div>
+          <Button small onClick={() => setLimit(10 * limit)}>
+            {common.andMore(drains.length - limit)}
+          </Button>
+        </div>
+      )}
+    </>
+  )
+}
+
 function DrainNotice({ datacenter, drain }: { datacenter: string; drain: Drain }) {
   const texts = useDrainTexts()
-  const { ID, Node, ServiceName, Reason, Author, AccessorID, StartedAt, EndsAt } = drain
+  const { ID, Node, ServiceName, ServiceID, Registered } = drain
   const isNode = ServiceName === ''
   const mayStop = usePermissionState(datacenter, isNode ? 'node' : 'service', 'write', ServiceName || Node)
   async function stop(): Promise<void> {
-    if (!(await confirm({ title: texts.stopQuestion(nameOf(drain)), body: texts.stopHelp, action: texts.stop }))) return
+    const body = (
+      <>
+        <DrainFacts drain={drain} />
+        <p>{texts.stopHelp}</p>
+      </>
+    )
+    if (!(await confirm({ title: texts.stopQuestion(nameOf(drain)), body, action: texts.stop }))) return
     try {
       await agentOf(datacenter).drains.stop(ID)
       toast(texts.stopped)
     } catch (error) {
-      toast(reasonOf(error), { tone: 'critical' })
+      toast(drainFailure(error), { tone: 'critical' })
     }
   }
   const button = (
@@ -134,18 +107,27 @@ function DrainNotice({ datacenter, drain }: { datacenter: string; drain: Drain }
       {texts.stop}
     </Button>
   )
+  const title = isNode ? texts.nodeDrained(Node) : Registered ? texts.drained : texts.instanceDrained(ServiceID, Node)
   return (
-    <Notice title={isNode ? texts.nodeDrained(Node) : texts.drained} actions={mayStop && button}>
-      <Facts
-        inline
-        facts={[
-          [texts.reason, Reason],
-          [texts.by, Author],
-          [texts.token, AccessorID],
-          [texts.since, <RelativeTime time={StartedAt} />],
-          [texts.duration, EndsAt === null ? texts.durations[''] : <RelativeTime time={EndsAt} soon={texts.soon} />],
-        ]}
-      />
+    <Notice title={title} actions={mayStop && button}>
+      {!Registered && <p>{texts.absent}</p>}
+      <DrainFacts drain={drain} />
     </Notice>
+  )
+}
+
+export function DrainFacts({ drain: { Reason, Author, AccessorID, StartedAt, EndsAt } }: { drain: Drain }) {
+  const texts = useDrainTexts()
+  return (
+    <Facts
+      inline
+      facts={[
+        [texts.reason, Reason],
+        [texts.by, Author],
+        [texts.token, AccessorID],
+        [texts.since, <RelativeTime time={StartedAt} />],
+        [texts.duration, EndsAt === null ? texts.durations[''] : <RelativeTime time={EndsAt} soon={texts.soon} />],
+      ]}
+    />
   )
 }

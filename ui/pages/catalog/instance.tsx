@@ -22,6 +22,7 @@ import {
 import { linkTo } from '../../router.ts'
 import { InstanceActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
+import { AbsentDrains, isSameName } from './drains.tsx'
 import { addressOf, hostPort, type Searchable } from './filters.ts'
 import { InstanceBadges } from './instance-list.tsx'
 import type { Instance } from './instances.ts'
@@ -48,9 +49,7 @@ export function InstancePage(props: ServiceProps & { node: string; id: string; t
   const { datacenter } = route
   const texts = useTexts()
   const needs = useMissingRule(datacenter, name, peer, node)
-  // The catalog ignores the case of names.
-  const same = (a: string, b: string) => a.toLowerCase() === b.toLowerCase()
-  const instance = live.value?.find(({ Node, Service }) => same(Node.Node, node) && same(Service.ID, id))
+  const instance = live.value?.find(({ Node, Service }) => isSameName(Node.Node, node) && isSameName(Service.ID, id))
   return (
     <>
       <PageHeader
@@ -68,6 +67,7 @@ export function InstancePage(props: ServiceProps & { node: string; id: string; t
           )
         }
       />
+      {!peer && live.value && !instance && <AbsentDrains {...{ datacenter, node, id }} />}
       <LiveValue live={live}>
         {() =>
           instance === undefined ? (

@@ -9,6 +9,7 @@ import { linkTo, type Route } from '../../router.ts'
 import { HistoryLink } from '../history/link.tsx'
 import { NodeActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
+import { AbsentDrains } from './drains.tsx'
 import { InstanceList } from './instance-list.tsx'
 import { instancesOfNode } from './instances.ts'
 import { nodeLink } from './links.ts'
@@ -48,6 +49,7 @@ export default function Node({ route: { datacenter, path, query } }: { route: Ro
           )
         }
       />
+      {!peer && <AbsentDrains datacenter={datacenter} node={name} />}
       <LiveValue live={live}>
         {(node) => (
           <Details

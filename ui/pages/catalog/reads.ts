@@ -21,6 +21,8 @@ export function useRead<T>(datacenter: string, path: string | undefined, params:
 }
 
 const UNSUPPORTED = /runs a version without|cannot be used yet|can't find (method|service)|must be enabled/
+/** Whether an error message says that the servers lack what was asked for. */
+export const isUnsupported = (message = ''): boolean => UNSUPPORTED.test(message)
 /** Servers may be upgraded while the page is open. */
 const RETRY_MS = 300_000
 const unsupportedUntil = new Map<string, number>()
@@ -32,7 +34,7 @@ export function useOptionalRead<T>(datacenter: string, path: string | undefined,
   const key = `${datacenter}/${path}`
   const isKnown = (unsupportedUntil.get(key) ?? 0) > Date.now()
   const live = useRead<T>(datacenter, isKnown ? undefined : path, params)
-  const isNew = UNSUPPORTED.test(live.failure ?? '')
+  const isNew = isUnsupported(live.failure)
   const [, rerender] = useState({})
   useLayoutEffect(() => {
     if (!isNew) return

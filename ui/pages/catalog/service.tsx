@@ -27,6 +27,7 @@ import { HistoryLink } from '../history/link.tsx'
 import { SERVICE_TABS, type ServiceTabProps } from '../mesh/service-tabs.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
 import { DnsTab } from './dns.tsx'
+import { AbsentDrains } from './drains.tsx'
 import { sourceOf, tally } from './filters.ts'
 import { InstancePage } from './instance.tsx'
 import { InstanceList } from './instance-list.tsx'
@@ -142,6 +143,7 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
             },
         )}
       />
+      {tab === 'instances' && isLocal && <AbsentDrains datacenter={datacenter} service={name} />}
       {tab === 'instances' && <InstancesTab {...props} isOutsideMesh={isPlain && !hasEndpoints} />}
       {tab === 'dns' && <DnsTab datacenter={datacenter} name={name} peer={peer} />}
       {tab === 'tags' && <LiveValue live={live}>{(all) => <TagsTab {...props} instances={all} />}</LiveValue>}

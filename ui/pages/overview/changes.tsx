@@ -75,7 +75,9 @@ function Change({ datacenter, change, phase }: ChangeProps) {
     <li class="overview-change">
       <div class="catalog-heading">
         {status === '' && (
-          <Status health="none">{isMaintenance(change) ? texts.maintenanceEnded : texts.deregistered}</Status>
+          <Status health="none">
+            {isMaintenance(change) && !change.WithTarget ? texts.maintenanceEnded : texts.deregistered}
+          </Status>
         )}
         {status === 'passing' && (
           <Status health="passing">{phase === 'first-pass' ? undefined : texts.recovered}</Status>

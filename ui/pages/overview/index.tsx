@@ -1,4 +1,5 @@
 /** The landing page: what is broken, and since when. */
+
 import { Archive, Boxes, Server, ShieldCheck } from 'lucide-preact'
 import { lastBackupTime, severityOfPeering, type Verdict, worstVerdict } from '../../../src/api/overview/assess.ts'
 import { availabilityOfService, severityOf } from '../../../src/api/overview/availability.ts'
@@ -8,6 +9,7 @@ import { openLogin } from '../../login/prompt.ts'
 import { linkTo, type Route } from '../../router.ts'
 import { usePreference } from '../../session.ts'
 import { settings } from '../../settings.ts'
+import { AbsentDrains } from '../catalog/drains.tsx'
 import { PausedNotice } from '../catalog/monitors.tsx'
 import { availabilityOrStarting } from '../catalog/starting.ts'
 import { BackupsCard, CertificatesCard, PeeringsCard } from './cards.tsx'
@@ -61,6 +63,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
         <div class="stack">
           <Failing datacenter={datacenter} checks={parts.checks} />
           <Maintenance datacenter={datacenter} checks={parts.checks} />
+          <AbsentDrains datacenter={datacenter} />
           <Changes datacenter={datacenter} history={parts.checks.history} />
         </div>
         <div class="stack">

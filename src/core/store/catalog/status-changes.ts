@@ -8,7 +8,7 @@ import type { HealthChange, TimedCheck } from '../../../model/catalog/health-his
 import type { StoredEvent } from '../../../model/catalog/history.ts'
 import { checkKey, fold } from '../engine/tables.ts'
 import type { Commit } from '../store.ts'
-import { isFailing } from './history-events.ts'
+import { isFailing, isMaintenanceId } from './history-events.ts'
 
 /** The name under which blocking queries watch the cache. It has no row in the index table. */
 export const STATUS_CHANGES_KEY = 'health-status-changes'
@@ -124,5 +124,6 @@ export class StatusChanges {
 
 function changeOf(event: StoredEvent, Exact: boolean): HealthChange {
   const { Node, CheckID, CheckName: Name, ServiceID, ServiceName, PeerName, Status, Output, Time, Previous } = event
-  return { Node, CheckID, Name, ServiceID, ServiceName, PeerName, Status, Output, Time, Exact, Previous }
+  const change = { Node, CheckID, Name, ServiceID, ServiceName, PeerName, Status, Output, Time, Exact, Previous }
+  return event.Type === 'check-removed' && isMaintenanceId(CheckID) ? { ...change, WithTarget: true } : change
 }

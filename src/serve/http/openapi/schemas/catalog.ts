@@ -233,7 +233,7 @@ export const CATALOG_SCHEMAS = {
   HealthHistory: object({
     Failing: list(object(TIMED_CHECK)),
     FailingCount: integer,
-    Changes: list(object({ ...TIMED_CHECK, Previous: string })),
+    Changes: list(object({ ...TIMED_CHECK, Previous: string, WithTarget: boolean }, ['WithTarget'])),
     RecordedSince: time,
     Complete: boolean,
   }),
