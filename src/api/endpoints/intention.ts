@@ -25,8 +25,10 @@ export interface IntentionPermission {
       Exact?: string
       Prefix?: string
       Suffix?: string
+      Contains?: string
       Regex?: string
       Invert?: boolean
+      IgnoreCase?: boolean
     }[]
     Methods?: string[]
   }

@@ -1,4 +1,5 @@
 /** The page of an auth method, with tabs for its details, its binding rules and its JSON editor. */
+
 import { Plus } from 'lucide-preact'
 import type { AclAuthMethod, AclBindingRule } from '../../../src/api/index.ts'
 import {
@@ -9,6 +10,7 @@ import {
   Empty,
   Facts,
   LiveValue,
+  MoreFields,
   PageHeader,
   RowName,
   Table,
@@ -18,6 +20,7 @@ import {
 import { type Live, useLive } from '../../live.ts'
 import { useOwnToken } from '../../login/identity.ts'
 import { usePermission } from '../../permissions.ts'
+import { unshown } from '../../unshown.ts'
 import { BindingRulePage } from './binding-rule.tsx'
 import { DocumentForm, LockoutWarning, useDocument } from './document-form.tsx'
 import { isConfigSecret } from './documents.ts'
@@ -72,6 +75,8 @@ export function AuthMethodPage({ datacenter, id, rest: [tab, ruleId] }: ObjectPr
   )
 }
 
+const SHOWN = ['Name', 'Type', 'Description', 'DisplayName', 'TokenLocality', 'MaxTokenTTL', 'Config']
+
 function Details({ method }: { method: AclAuthMethod }) {
   const texts = useTexts()
   return (
@@ -84,6 +89,7 @@ function Details({ method }: { method: AclAuthMethod }) {
           [texts.maxTtl, method.MaxTokenTTL ?? texts.unlimited],
         ]}
       />
+      <MoreFields names={unshown(method, SHOWN)} />
       <Card title={texts.configuration}>
         <Facts facts={Object.entries(method.Config ?? {}).map(([name, value]) => [name, settingOf(name, value)])} />
       </Card>

@@ -10,6 +10,7 @@ import {
   Empty,
   Facts,
   LiveValue,
+  MoreFields,
   NoMatch,
   PageHeader,
   RowName,
@@ -20,6 +21,7 @@ import {
   useCommonTexts,
 } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
+import { unshown } from '../../unshown.ts'
 import { InstanceActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
 import { AbsentDrains, isSameName } from './drains.tsx'
@@ -36,6 +38,10 @@ import { useTexts } from './texts.ts'
 
 const TABS = ['health-checks', 'upstreams', 'exposed-paths', 'addresses', 'metadata'] as const
 const LOOPBACK = '127.0.0.1'
+const UPSTREAM_SHOWN = [
+  ...['DestinationType', 'DestinationName', 'DestinationPeer', 'DestinationNamespace', 'DestinationPartition'],
+  ...['Datacenter', 'LocalBindAddress', 'LocalBindPort', 'LocalBindSocketPath', 'LocalBindSocketMode'],
+]
 
 type Upstream = NonNullable<CheckServiceNode['Service']['Proxy']['Upstreams']>[number]
 
@@ -221,6 +227,7 @@ function Upstreams({ datacenter, instance }: Props) {
               <>
                 {bindAddressOf(row) && <Copy text={bindAddressOf(row)} what={texts.localAddress} />}{' '}
                 {row.LocalBindSocketMode}
+                <MoreFields names={unshown(row, UPSTREAM_SHOWN)} />
               </>
             ),
           },

@@ -51,7 +51,7 @@ test('each kind needs the permission that the servers check, and no other will d
 test('a summary names what an entry refers to, and tolerates omitted fields', () => {
   const summary = (kind: ConfigKind) => summaryOf(templateOf(kind, 'web') as ConfigEntry)
   assert.equal(summary('service-splitter'), '90% web, 10% other-service')
-  assert.equal(summary('api-gateway'), 'http :8080')
+  assert.equal(summary('api-gateway'), 'http :8080, …')
   for (const Kind of CONFIG_KINDS) assert.equal(summaryOf({ Kind, Name: 'web' }), '')
 })
 

@@ -1,13 +1,29 @@
 /** A line that tells config entries of one kind apart: the names, ports and weights in them. */
 import type { ConfigEntry } from '../../../src/api/index.ts'
 import type { KnownEntry } from '../../../src/model/config-entries/config-entry.ts'
+import { unshown } from '../../unshown.ts'
 
 const names = (items: readonly { Name: string }[] | null | undefined) => items?.map(({ Name }) => Name) ?? []
 
-/** @returns "" if there is nothing to tell */
+/** The fields that the line has in full. */
+const SHOWN: Partial<Record<string, readonly string[]>> = {
+  'service-defaults': ['Protocol', 'Mode'],
+  'proxy-defaults': ['Config.protocol', 'Mode'],
+  'service-splitter': ['Splits.Weight', 'Splits.Service', 'Splits.ServiceSubset'],
+  'service-resolver': ['Redirect.Service', 'Redirect.Datacenter', 'Redirect.Peer'],
+  'ingress-gateway': ['Listeners.Protocol', 'Listeners.Port'],
+  'api-gateway': ['Listeners.Protocol', 'Listeners.Port'],
+  'terminating-gateway': ['Services.Name'],
+  'jwt-provider': ['Issuer'],
+}
+
+/** @returns "" if there is nothing to tell. The line ends in "…" if the entry has more. */
 export function summaryOf(entry: ConfigEntry): string {
   // The JSON omits empty fields, which the model's types have as "" or null.
-  return [...new Set(partsOf(entry as unknown as KnownEntry))].filter(Boolean).join(', ')
+  const parts = [...new Set(partsOf(entry as unknown as KnownEntry))].filter(Boolean)
+  const hasMore =
+    parts.length > 0 && unshown(entry, ['Kind', 'Name', 'Status', ...(SHOWN[entry.Kind] ?? [])]).length > 0
+  return [...parts, ...(hasMore ? ['…'] : [])].join(', ')
 }
 
 function partsOf(entry: KnownEntry): readonly unknown[] {

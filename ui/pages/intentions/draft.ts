@@ -1,11 +1,12 @@
 /** The state of the intention form, its conversion from and to the API's fields, and its validation. */
 import type { IntentionPermission } from '../../../src/api/index.ts'
 import { maxOf } from '../../../src/base/data/lists.ts'
+import { unshown } from '../../unshown.ts'
 import { type Access, accessOf, type Pair, type Rule, ruleOf, WILDCARD } from './model.ts'
 
 export const METHODS = ['GET', 'HEAD', 'POST', 'PUT', 'PATCH', 'DELETE', 'CONNECT', 'OPTIONS', 'TRACE'] as const
 export const PATH_MATCHES = ['PathPrefix', 'PathExact', 'PathRegex'] as const
-export const HEADER_MATCHES = ['Exact', 'Prefix', 'Suffix', 'Regex', 'Present'] as const
+export const HEADER_MATCHES = ['Exact', 'Prefix', 'Suffix', 'Contains', 'Regex', 'Present'] as const
 const DESCRIPTION_BYTES_MAX = 512
 
 export interface HeaderDraft {
@@ -13,6 +14,7 @@ export interface HeaderDraft {
   match: (typeof HEADER_MATCHES)[number]
   value: string
   invert: boolean
+  ignoreCase: boolean
   /** Fields that the form does not edit. */
   others: object
 }
@@ -49,9 +51,10 @@ function permissionDraft({ Action, HTTP, ...others }: IntentionPermission, key: 
   const { PathExact: _exact, PathPrefix: _prefix, PathRegex: _regex, Methods = [], Header = [], ...httpOthers } = HTTP
   const pathMatch = PATH_MATCHES.find((name) => HTTP[name]) ?? ''
   const headers = Header.map((header): HeaderDraft => {
-    const { Name, Exact, Prefix, Suffix, Regex, Present: _present, Invert = false, ...others } = header
+    const { Name, Exact, Prefix, Suffix, Contains, Regex, Present: _present, Invert, IgnoreCase, ...others } = header
     const match = HEADER_MATCHES.find((name) => header[name]) ?? 'Exact'
-    return { name: Name, match, value: Exact || Prefix || Suffix || Regex || '', invert: Invert, others }
+    const value = Exact || Prefix || Suffix || Contains || Regex || ''
+    return { name: Name, match, value, invert: Invert ?? false, ignoreCase: IgnoreCase ?? false, others }
   })
   const path = pathMatch === '' ? '' : HTTP[pathMatch]!
   return { key, action: Action, pathMatch, path, methods: Methods, headers, others, httpOthers }
@@ -75,7 +78,22 @@ export function newPermission(existing: readonly PermissionDraft[]): PermissionD
   }
 }
 
-export const NEW_HEADER: HeaderDraft = { name: '', match: 'Exact', value: '', invert: false, others: {} }
+export const NEW_HEADER: HeaderDraft = {
+  name: '',
+  match: 'Exact',
+  value: '',
+  invert: false,
+  ignoreCase: false,
+  others: {},
+}
+
+/** The servers refuse `IgnoreCase` with the other matches. */
+export const canIgnoreCase = (match: HeaderDraft['match']): boolean => match !== 'Regex' && match !== 'Present'
+
+/** The fields that the form keeps, and does not show. It shows a JWT requirement. */
+export function unshownOfPermission({ others, httpOthers, headers }: PermissionDraft): string[] {
+  return unshown([others, httpOthers, ...headers.map((header) => header.others)], ['JWT'])
+}
 
 export function ruleOfDraft({ access, permissions, description }: Draft): Rule {
   if (access !== 'app-aware') return ruleOf({ Action: access, Description: description })
@@ -84,10 +102,11 @@ export function ruleOfDraft({ access, permissions, description }: Draft): Rule {
 
 function permissionOf(draft: PermissionDraft): IntentionPermission {
   const { action, pathMatch, path, methods, headers, others, httpOthers } = draft
-  const Header = headers.map(({ name, match, value, invert, others }) => ({
+  const Header = headers.map(({ name, match, value, invert, ignoreCase, others }) => ({
     Name: name,
     [match]: match === 'Present' ? true : value,
     ...(invert && { Invert: true }),
+    ...(ignoreCase && canIgnoreCase(match) && { IgnoreCase: true }),
     ...others,
   }))
   const HTTP = {

@@ -11,6 +11,7 @@ import {
   Facts,
   LiveValue,
   Notice,
+  TagList,
   toast,
   useCommonTexts,
 } from '../../components/kit/index.ts'
@@ -239,6 +240,7 @@ function Summary({ datacenter, pair, listed }: { datacenter: string; pair: Pair;
   const serviceLink = (name: string) =>
     name === '*' ? nameLabel(name) : <a href={linkTo(datacenter, ['services', name])}>{name}</a>
   const origin = originLabel(pair)
+  const meta = Object.entries(listed?.Meta ?? {}).map((each) => each.join('='))
   return (
     <Facts
       inline
@@ -248,6 +250,7 @@ function Summary({ datacenter, pair, listed }: { datacenter: string; pair: Pair;
         [texts.destination, serviceLink(pair.destination)],
         [texts.precedence, listed?.Precedence ?? precedenceOf(pair)],
         ['JWT', jwtLabel(listed?.JWT)],
+        [useCommonTexts().meta, meta.length > 0 && <TagList tags={meta} />],
         ['ID', listed?.ID && <code>{listed.ID}</code>],
         [
           texts.entry,

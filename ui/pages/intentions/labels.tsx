@@ -1,7 +1,9 @@
 /** How the parts of an intention are shown, in lists, forms and confirmations alike. */
+
 import { Ban, Check, ListFilter } from 'lucide-preact'
 import type { IntentionJwt, IntentionPermission } from '../../../src/api/index.ts'
-import { Badge } from '../../components/kit/index.ts'
+import { Badge, MoreFields } from '../../components/kit/index.ts'
+import { unshown } from '../../unshown.ts'
 import { Conditions } from '../mesh/conditions.tsx'
 import { type Access, type Pair, WILDCARD } from './model.ts'
 import { useTexts } from './texts.ts'
@@ -32,19 +34,23 @@ export function pairLabel(pair: Pair): string {
 
 /** "" if no JWT is required. */
 export function jwtLabel(jwt: IntentionJwt | undefined): string {
-  const names = (jwt?.Providers ?? []).map(({ Name }) => Name)
+  const names = (jwt?.Providers ?? []).map(({ Name, VerifyClaims }) => {
+    const claims = (VerifyClaims ?? []).map(({ Path = [], Value = '' }) => `${Path.join('.')} = ${Value}`)
+    return claims.length === 0 ? Name : `${Name} (${claims.join(', ')})`
+  })
   return names.length === 0 ? '' : useTexts.current().jwt(names.join(', '))
 }
 
 export function PermissionList({ permissions }: { permissions: readonly IntentionPermission[] }) {
   return (
     <ol class="intention-rule-list">
-      {permissions.map(({ Action, HTTP, JWT }, at) => (
+      {permissions.map(({ Action, HTTP, JWT, ...others }, at) => (
         <li key={at}>
           <AccessBadge access={Action} />
           <div>
             <Conditions match={HTTP} />
             {jwtLabel(JWT)}
+            <MoreFields names={unshown(others, [])} />
           </div>
         </li>
       ))}

@@ -23,7 +23,7 @@ import {
 } from '../../components/kit/index.ts'
 import { type Live, useLive } from '../../live.ts'
 import { intentionAccess, useMayWrite } from '../config/primary.tsx'
-import { AccessBadge, nameLabel, originLabel, pairLabel } from './labels.tsx'
+import { AccessBadge, jwtLabel, nameLabel, originLabel, pairLabel } from './labels.tsx'
 import { ACCESSES, accessOf, concerns, idOf, pairOf } from './model.ts'
 import { removeIntention } from './remove.tsx'
 import { useTexts } from './texts.ts'
@@ -109,7 +109,11 @@ function Loaded({ live, all, service, destinations, linkOf, action }: ListProps 
       width: '9rem',
       narrowWidth: '7.25rem',
       sortBy: (each) => ACCESS_ORDER[accessOf(each)],
-      cell: (each) => <AccessBadge access={accessOf(each)} />,
+      cell: (each) => (
+        <>
+          <AccessBadge access={accessOf(each)} /> {jwtLabel(each.JWT) && <Badge title={jwtLabel(each.JWT)}>JWT</Badge>}
+        </>
+      ),
     },
     {
       id: 'DestinationName',

@@ -1,9 +1,10 @@
 /** The part of the intention form that edits the ordered L7 rules. */
 import { ArrowDown, ArrowUp, KeyRound, Plus, Trash2, X } from 'lucide-preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
-import { Badge, Button, Picker, SelectField, TextField } from '../../components/kit/index.ts'
+import { Badge, Button, Checkbox, MoreFields, Picker, SelectField, TextField } from '../../components/kit/index.ts'
 import { useMatchTexts } from '../mesh/conditions.tsx'
 import {
+  canIgnoreCase,
   HEADER_MATCHES,
   type HeaderDraft,
   METHODS,
@@ -12,6 +13,7 @@ import {
   newPermission,
   PATH_MATCHES,
   type PermissionDraft,
+  unshownOfPermission,
 } from './draft.ts'
 import { jwtLabel } from './labels.tsx'
 import { useTexts } from './texts.ts'
@@ -167,6 +169,7 @@ function RuleFields({ rule, errorOf, onChange }: RuleFieldsProps) {
       >
         {texts.addHeader}
       </Button>
+      <MoreFields names={unshownOfPermission(rule)} />
     </div>
   )
 }
@@ -207,6 +210,13 @@ function HeaderFields({ header, errorOf, onChange }: HeaderFieldsProps) {
           value={header.value}
           error={errorOf('value')}
           onChange={(value) => onChange({ value })}
+        />
+      )}
+      {canIgnoreCase(header.match) && (
+        <Checkbox
+          label={texts.ignoreCase}
+          checked={header.ignoreCase}
+          onChange={(ignoreCase) => onChange({ ignoreCase })}
         />
       )}
     </div>

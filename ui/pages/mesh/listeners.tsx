@@ -1,4 +1,5 @@
 /** The listeners of an API gateway, the routes bound to each, and why a route is not bound. */
+
 import { ArrowRight, DoorOpen, TriangleAlert } from 'lucide-preact'
 import type {
   ApiGateway,
@@ -6,11 +7,23 @@ import type {
   HttpRoute,
   TcpRoute,
 } from '../../../src/model/config-entries/config-entry.ts'
-import { Badge, Button, Card, Empty, Facts, Icon, LiveValue, Notice, TagList } from '../../components/kit/index.ts'
+import {
+  Badge,
+  Button,
+  Card,
+  Empty,
+  Facts,
+  Icon,
+  LiveValue,
+  MoreFields,
+  Notice,
+  TagList,
+} from '../../components/kit/index.ts'
 import { serviceLink } from '../catalog/links.ts'
 import { entryLink, useEntries, useEntry } from '../config/shared.tsx'
 import { type Condition, problemsOf } from '../config/status.ts'
 import { Conditions } from './conditions.tsx'
+import { unshownOfGateway, unshownOfListener, unshownOfRoute } from './gateway-fields.ts'
 import { fromGatewayMatch } from './request-match.ts'
 import { useTexts } from './texts.ts'
 
@@ -69,7 +82,8 @@ export function Listeners({ datacenter, name }: { datacenter: string; name: stri
               {list(unbound)}
             </Card>
           )}
-          {gateway.Listeners?.map(({ Name, Protocol, Port, Hostname, TLS }) => {
+          {gateway.Listeners?.map((listener) => {
+            const { Name, Protocol, Port, Hostname, TLS } = listener
             const own = bindings.find((each) => each.Name === Name)?.Routes ?? []
             return (
               <Card key={Name} title={texts.listener(Name)} icon={DoorOpen} flush>
@@ -83,6 +97,7 @@ export function Listeners({ datacenter, name }: { datacenter: string; name: stri
                       [texts.certificates, TLS.Certificates?.map((each) => each.Name).join(', ')],
                     ]}
                   />
+                  <MoreFields names={unshownOfListener(listener)} />
                   <Problems
                     problems={problemsOf(gateway).filter(({ Resource }) => Name && Resource?.SectionName === Name)}
                   />
@@ -92,6 +107,7 @@ export function Listeners({ datacenter, name }: { datacenter: string; name: stri
             )
           })}
           {lists.some(({ filtered }) => filtered) && <p class="quiet small">{texts.hidden}</p>}
+          <MoreFields names={unshownOfGateway(gateway)} />
           {entry}
         </>
       )}
@@ -145,6 +161,7 @@ function RouteView({ datacenter, gateway, reference: { Kind, Name }, route }: Ro
           </div>
         </div>
       ))}
+      <MoreFields names={unshownOfRoute(route)} />
     </>
   )
 }

@@ -5,13 +5,21 @@
 import { CornerDownRight, Crosshair, Network, Plus, Route as RouteIcon, Split } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
 import type { DiscoveryChain } from '../../../src/api/index.ts'
-import { Badge, Button, Facts, Icon, type IconType, LiveValue, Notice } from '../../components/kit/index.ts'
+import { Badge, Button, Facts, Icon, type IconType, LiveValue, MoreFields, Notice } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
 import { serviceLink } from '../catalog/links.ts'
 import { writeAccess } from '../config/kinds.ts'
 import { useMayWrite } from '../config/primary.tsx'
-import { type Resolver, type Router, routingTree, type Splitter, type Step, type Target } from './chain.ts'
+import {
+  type Resolver,
+  type Router,
+  routingTree,
+  type Settings,
+  type Splitter,
+  type Step,
+  type Target,
+} from './chain.ts'
 import { Conditions } from './conditions.tsx'
 import type { ServiceTabProps } from './service-tabs.ts'
 import { useTexts } from './texts.ts'
@@ -109,19 +117,12 @@ function RouterView({ datacenter, step: { service, routes } }: StepProps<Router>
         <span class="quiet small">{texts.routerHelp}</span>
       </div>
       <ol class="routing-branches">
-        {routes.map(({ match, destination, next }, at) => (
+        {routes.map(({ match, settings, next }, at) => (
           <li key={at} class="routing-route">
             <div class="routing-node card">
               <span class="routing-caption">{match ? texts.route(at + 1) : texts.otherwise}</span>
               {match && <Conditions match={match} />}
-              <Details
-                facts={[
-                  [texts.rewrite, destination.PrefixRewrite],
-                  [texts.timeout, destination.RequestTimeout],
-                  [texts.retries, destination.NumRetries],
-                  [texts.changesHeaders, Boolean(destination.RequestHeaders || destination.ResponseHeaders)],
-                ]}
-              />
+              <Details {...settings} />
             </div>
             <div class="routing-next">
               <StepView datacenter={datacenter} step={next} />
@@ -146,15 +147,21 @@ function SplitterView({ datacenter, step: { service, splits } }: StepProps<Split
         </div>
       </div>
       <ul class="routing-branches">
-        {splits.map(({ weight, next }, at) => (
+        {splits.map(({ weight, settings, next }, at) => (
           <li key={at} class="routing-split">
             <strong class="routing-weight">{weight}%</strong>
-            <StepView datacenter={datacenter} step={next} />
+            <StepView datacenter={datacenter} step={withSettings(next, settings)} />
           </li>
         ))}
       </ul>
     </div>
   )
+}
+
+/** A split has no box of its own, so its resolver's shows its settings. */
+function withSettings(step: Step, { shown, more }: Settings): Step {
+  if (step.type !== 'resolver') return step
+  return { ...step, settings: { shown: { ...shown, ...step.settings.shown }, more: [...more, ...step.settings.more] } }
 }
 
 function ResolverView({ datacenter, step }: StepProps<Resolver>) {
@@ -177,14 +184,7 @@ function ResolverView({ datacenter, step }: StepProps<Resolver>) {
         )}
       </div>
       {target.filter && <code>{target.filter}</code>}
-      <Details
-        facts={[
-          [texts.onlyPassing, target.onlyPassing],
-          [texts.connectTimeout, step.connectTimeout],
-          [texts.loadBalancer, step.loadBalancer],
-          [texts.meshGateway, target.meshGateway],
-        ]}
-      />
+      <Details {...step.settings} />
       {failover.length > 0 && (
         <div class="routing-failover">
           <span class="routing-caption">{texts.failover}</span>
@@ -215,8 +215,16 @@ function TargetName({ datacenter, target }: { datacenter: string; target: Target
   )
 }
 
-/** Settings in one line. Those that are unset are left out, and those that are `true` show only their name. */
-function Details({ facts }: { facts: readonly (readonly [string, string | number | boolean | undefined])[] }) {
-  const shown = facts.flatMap(([name, value]) => (!value ? [] : value === true ? name : `${name} ${value}`))
-  return shown.length === 0 ? null : <p class="quiet small">{shown.join(' · ')}</p>
+function Details({ shown, more }: Settings) {
+  const texts = useTexts().routing
+  const facts = Object.entries(shown).flatMap(([key, value]) => {
+    const name = texts[key as keyof Settings['shown']]
+    return !value ? [] : value === true ? name : `${name} ${value}`
+  })
+  return (
+    <>
+      {facts.length > 0 && <p class="quiet small">{facts.join(' · ')}</p>}
+      <MoreFields names={more} />
+    </>
+  )
 }
