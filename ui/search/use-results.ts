@@ -2,7 +2,7 @@
 import { ArrowRight, Boxes, File, Folder, ScanSearch, Server } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
 import type { UiService } from '../../src/api/index.ts'
-import { availabilityOfService, WITH_INSTANCE_HEALTH } from '../../src/api/overview/availability.ts'
+import { availabilityOfService, isOutage, WITH_INSTANCE_HEALTH } from '../../src/api/overview/availability.ts'
 import type { Health, IconType } from '../components/kit/index.ts'
 import { useLive } from '../live.ts'
 import { linkToKey } from '../pages/kv-links.ts'
@@ -142,5 +142,5 @@ export function useResults(datacenter: string, text: string) {
 function healthOf(service: UiService): Health | undefined {
   const availability = availabilityOfService(service)
   if (availability === 'maintenance') return undefined
-  return availability === 'down' || availability === 'degraded' ? 'critical' : availability
+  return isOutage(availability) ? 'critical' : availability
 }

@@ -51,6 +51,8 @@ export interface UiService {
   InstanceHealth?: { Passing: number; Warning: number; Critical: number; Maintenance: number }
   /** With `InstanceHealth`: the critical instances whose critical checks have not run yet, if there are any. */
   InstancesStarting?: number
+  /** With `InstanceHealth`: the critical instances of which only the sidecar fails, if there are any. */
+  InstancesFailingBySidecar?: number
   /** For proxies: the destination services. */
   ProxyFor?: string[]
   ChecksPassing: number

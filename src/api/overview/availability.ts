@@ -6,26 +6,38 @@ export type InstanceHealth = NonNullable<UiService['InstanceHealth']>
 
 export { WITH_INSTANCE_HEALTH } from '../endpoints/internal.ts'
 
-/** `down` and `degraded` have critical instances: without and with others that are still in discovery. */
-export type Availability = Health | 'down' | 'degraded' | 'maintenance'
+/**
+ * `down` and `degraded` have critical instances: without and with others that are still in DNS. With `sidecars`, DNS has
+ * them all, and only their sidecars fail.
+ */
+export type Availability = Health | 'down' | 'degraded' | 'sidecars' | 'maintenance'
 
-/** @param byChecks the result if the counts are missing, or show nothing but healthy instances */
-export function availabilityOf(counts: InstanceHealth | undefined, byChecks: Health): Availability {
+/**
+ * @param byChecks the result if the counts are missing, or show nothing but healthy instances
+ * @param bySidecar how many of the critical instances fail only by their sidecar
+ */
+export function availabilityOf(counts: InstanceHealth | undefined, byChecks: Health, bySidecar = 0): Availability {
   if (counts === undefined) return byChecks
   const { Passing, Warning, Critical, Maintenance } = counts
-  if (Critical > 0) return Passing + Warning === 0 ? 'down' : 'degraded'
+  if (Critical > 0 && Critical === bySidecar) return 'sidecars'
+  if (Critical > 0) return Passing + Warning + bySidecar === 0 ? 'down' : 'degraded'
   if (Warning > 0) return 'warning'
   if (Maintenance > 0) return Passing === 0 ? 'maintenance' : 'passing'
   return byChecks
 }
 
 export function availabilityOfService(service: UiService): Availability {
-  return availabilityOf(service.InstanceHealth, healthOfService(service))
+  return availabilityOf(service.InstanceHealth, healthOfService(service), service.InstancesFailingBySidecar)
+}
+
+/** Whether it is one of the kinds of `critical`. */
+export function isOutage(availability: string): availability is 'down' | 'degraded' | 'sidecars' {
+  return availability === 'down' || availability === 'degraded' || availability === 'sidecars'
 }
 
 export function severityOf(availability: Availability): 'critical' | 'warning' | undefined {
   if (availability === 'warning') return 'warning'
-  return availability === 'down' || availability === 'degraded' || availability === 'critical' ? 'critical' : undefined
+  return isOutage(availability) || availability === 'critical' ? 'critical' : undefined
 }
 
 export function totalOf({ Passing, Warning, Critical, Maintenance }: InstanceHealth): number {
@@ -47,7 +59,7 @@ const COUNTED_AS = {
   maintenance: 'Maintenance',
 } as const
 
-const RANKS = { down: -10, degraded: -8, critical: -8, warning: -6, maintenance: -2, passing: 0, none: 0 }
+const RANKS = { down: -10, degraded: -8, sidecars: -8, critical: -8, warning: -6, maintenance: -2, passing: 0, none: 0 }
 /** For a service whose health is out of date: between warnings and maintenance. */
 export const UNKNOWN_RANK = -4
 

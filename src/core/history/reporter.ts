@@ -1,7 +1,7 @@
 /** Fills the outbox of one destination from the history, and from the catalog wherever the history is not enough. */
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Index, Instant, WallMs } from '../../base/text/units.ts'
-import type { StoredEvent } from '../../model/catalog/history.ts'
+import { isFirstFailure, type StoredEvent } from '../../model/catalog/history.ts'
 import type { Destination } from '../../model/catalog/notify.ts'
 import type { EventContext } from '../store/catalog/history-events.ts'
 import { type CatalogState, Comparison, type Inventory } from './comparison.ts'
@@ -46,6 +46,8 @@ export class Reporter {
     for (const event of events) {
       if (slice.full(UNITS_PER_EVENT + event.Services.length + event.Instances.length)) yield
       if (event.PeerName !== '' || (isTagChange(event) && !this.#wantsTags)) continue
+      // The notice of the check's registration reports this failure.
+      if (isFirstFailure(event)) continue
       this.#track(event)
       this.#debouncer.add(event, now - Math.max(0, date - event.Time))
     }
@@ -90,7 +92,7 @@ export class Reporter {
     return Math.min(this.#debouncer.oldestIndex(), this.outbox.oldestIndex())
   }
 
-  /** A new check is critical before it has run, and the history has no event for its first output. */
+  /** A new check is critical before it has run, so the event of its registration has no output. */
   *#takeNotices(): Slices<Notice[]> {
     const notices = this.#debouncer.take()
     const slice = new SliceCounter()

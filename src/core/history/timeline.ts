@@ -4,7 +4,7 @@
  * stored: it is wherever a segment does not continue the previous one, so nothing can be lost silently.
  */
 import type { Index, Millis, WallMs } from '../../base/text/units.ts'
-import { endOf, type GapCause, NO_EVENT, type StoredEvent } from '../../model/catalog/history.ts'
+import { endOf, type GapCause, isFirstFailure, NO_EVENT, type StoredEvent } from '../../model/catalog/history.ts'
 import { keyOfCheck } from '../store/catalog/status-changes.ts'
 import { isTagChange, tagKey } from './subjects.ts'
 
@@ -152,7 +152,7 @@ export class Timeline {
   /** The change of a flapping check or tag replaces its previous one in the open segment, and counts it. */
   #fold(event: StoredEvent): StoredEvent {
     const key = isTagChange(event) ? tagKey(event) : keyOfCheck(event)
-    if (!isTagChange(event) && (event.Type !== 'health' || event.Previous === '')) {
+    if (!isTagChange(event) && (event.Type !== 'health' || event.Previous === '' || isFirstFailure(event))) {
       this.#flapping.delete(key)
       return event
     }

@@ -120,6 +120,13 @@ export const NO_EVENT: StoredEvent = {
   Tags: [],
 }
 
+/** The first result of a check that was registered as critical, if that is a failure. It changes no status. */
+export const isFirstFailure = ({
+  Type,
+  Status,
+  Previous,
+}: Pick<EventFields, 'Type' | 'Status' | 'Previous'>): boolean => Type === 'health' && Status === Previous
+
 /** Behind all events of an index. A gap has this position, at the last index that it covers. */
 export const END_OF_INDEX = 999_999_999
 

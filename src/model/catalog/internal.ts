@@ -87,6 +87,8 @@ export interface ServiceSummary {
   InstanceHealth: InstanceHealth
   /** Those of the critical instances whose critical checks have not run yet. Absent if there are none. */
   InstancesStarting?: number
+  /** Those of the critical instances of which only the sidecar fails, so that DNS returns them. Absent if none. */
+  InstancesFailingBySidecar?: number
   ProxyFor: string[]
   /** The distinct checks of the instances, their proxies and the nodes of both. */
   ChecksPassing: number

@@ -60,7 +60,10 @@ class Tally {
     this.#summary = emptySummary(name, peer)
   }
 
-  addInstance(instance: CheckServiceNode, state: State): void {
+  /** @param ofSidecar the severity of its sidecar */
+  addInstance(instance: CheckServiceNode, ofSidecar: number): void {
+    const own = severityOf(instance)
+    const state = STATES[Math.max(own, ofSidecar)]!
     const { Node, Service, Checks } = instance
     const summary = this.#summary
     summary.Kind = Service.Kind
@@ -68,6 +71,8 @@ class Tally {
     summary.InstanceCount += 1
     summary.InstanceHealth[state === 'Starting' || state === 'Unreachable' ? 'Critical' : state] += 1
     if (state === 'Starting') summary.InstancesStarting = (summary.InstancesStarting ?? 0) + 1
+    if ((state === 'Starting' || state === 'Critical') && own < STATES.indexOf('Starting'))
+      summary.InstancesFailingBySidecar = (summary.InstancesFailingBySidecar ?? 0) + 1
     summary.ConnectNative ||= Service.Connect.Native
     this.#nodes.add(Node.Node)
     if (Checks.some((check) => check.ServiceID === '' && isFailing(check))) this.#failingNodes.add(Node.Node)
@@ -127,8 +132,7 @@ export function* summarizeServices(
   for (const instance of instances) {
     const { Node, Service, Checks } = instance
     const ofSidecar = ofSidecars.size === 0 ? 0 : (ofSidecars.get(instanceKey(instance, Service.ID)) ?? 0)
-    const state = STATES[Math.max(severityOf(instance), ofSidecar)]!
-    tallyOf(Service.Service, Node.PeerName)?.addInstance(instance, state)
+    tallyOf(Service.Service, Node.PeerName)?.addInstance(instance, ofSidecar)
     if (Service.Kind === 'connect-proxy')
       tallyOf(Service.Proxy.DestinationServiceName, Node.PeerName)?.addProxy(instance)
     if (slice.full(1 + Checks.length)) yield

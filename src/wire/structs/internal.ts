@@ -66,6 +66,7 @@ const serviceSummary = struct<ServiceSummary>({
   InstanceCount: int,
   InstanceHealth: struct<InstanceHealth>({ Passing: int, Warning: int, Critical: int, Maintenance: int }),
   InstancesStarting: sparse(int),
+  InstancesFailingBySidecar: sparse(int),
   ProxyFor: listOf(text),
   ChecksPassing: int,
   ChecksWarning: int,

@@ -1,6 +1,6 @@
 /** Shows the availability of a service, and how many of its instances are healthy. */
 import { Wrench } from 'lucide-preact'
-import { type Availability, type InstanceHealth, totalOf } from '../../../src/api/overview/availability.ts'
+import { type Availability, type InstanceHealth, isOutage, totalOf } from '../../../src/api/overview/availability.ts'
 import { Badge, HEALTH_ICONS, Status } from '../../components/kit/index.ts'
 import { ConditionStatus } from './parts.tsx'
 import { useTexts } from './texts.ts'
@@ -13,10 +13,14 @@ export function AvailabilityStatus({
   compact?: boolean
 }) {
   const texts = useTexts()
-  if (availability !== 'down' && availability !== 'degraded')
-    return <ConditionStatus condition={availability} compact={compact} />
+  if (!isOutage(availability)) return <ConditionStatus condition={availability} compact={compact} />
   return (
-    <Status health="critical" icon={availability === 'degraded' ? HEALTH_ICONS.warning : undefined} compact={compact}>
+    <Status
+      health="critical"
+      icon={availability === 'down' ? undefined : HEALTH_ICONS.warning}
+      title={availability === 'sidecars' && !compact ? texts.sidecarsHelp : undefined}
+      compact={compact}
+    >
       {texts[availability]}
     </Status>
   )

@@ -1,6 +1,6 @@
 /** Search and filters of the catalog's lists. Parameter values and property names are those of Consul's URLs. */
 import type { CheckServiceNode, HealthCheck, UiService } from '../../../src/api/index.ts'
-import { availabilityOfService } from '../../../src/api/overview/availability.ts'
+import { availabilityOfService, isOutage } from '../../../src/api/overview/availability.ts'
 import { type BriefNode, type Health, SERF_HEALTH } from '../../../src/api/overview/health.ts'
 
 /** The texts of a row that can be searched, by the name that `searchproperty` uses. */
@@ -34,7 +34,7 @@ export const statusValues = (health: Health | 'maintenance'): string[] =>
 /** The values of the health filter that match a service. */
 export function statusValuesOf(service: UiService): string[] {
   const availability = availabilityOfService(service)
-  const values = statusValues(availability === 'down' || availability === 'degraded' ? 'critical' : availability)
+  const values = statusValues(isOutage(availability) ? 'critical' : availability)
   return availability !== 'maintenance' && service.InstanceHealth?.Maintenance ? [...values, 'maintenance'] : values
 }
 

@@ -1,6 +1,7 @@
 /** Joins service instances with their sidecar proxies, whose checks must pass too for mesh traffic. */
 import type { CheckServiceNode, UiNode } from '../../../src/api/index.ts'
 import { isProxy } from '../../../src/api/overview/failures.ts'
+import { conditionOf } from '../../../src/api/overview/health.ts'
 import { withoutMirrors } from '../../../src/model/catalog/drain-check.ts'
 
 export interface Instance extends CheckServiceNode {
@@ -24,6 +25,12 @@ export function withProxies(
     const more = proxy?.Checks.filter(({ ServiceID }) => ServiceID !== '') ?? []
     return { ...instance, Checks: withoutMirrors([...instance.Checks, ...more]), proxy }
   })
+}
+
+/** Whether an instance is critical only by its sidecar, so that DNS returns it. */
+export function failsBySidecar({ Checks, proxy }: Instance): boolean {
+  const critical = Checks.filter(({ Status }) => Status === 'critical')
+  return conditionOf(Checks) === 'critical' && critical.every(({ ServiceID }) => ServiceID === proxy?.Service.ID)
 }
 
 /** A node's instances. Sidecars are listed too, each with its own checks. */

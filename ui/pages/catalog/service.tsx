@@ -31,7 +31,7 @@ import { AbsentDrains } from './drains.tsx'
 import { sourceOf, tally } from './filters.ts'
 import { InstancePage } from './instance.tsx'
 import { InstanceList } from './instance-list.tsx'
-import { type Instance, withProxies } from './instances.ts'
+import { failsBySidecar, type Instance, withProxies } from './instances.ts'
 import { serviceLink } from './links.ts'
 import { HiddenNotice, ServiceBadges } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
@@ -165,13 +165,16 @@ function Summary({ datacenter, instances }: { datacenter: string; instances: rea
   const texts = useTexts()
   const health = worstOf(countChecks(instances.flatMap(({ Checks }) => Checks)))
   const counts = countInstances(instances)
+  const bySidecar = instances.filter(failsBySidecar).length
   const starting = instances.filter(({ Checks }) => conditionOrStarting(Checks) === 'starting').length
   const { Node, Service } = instances[0]!
   const destination = isProxy(Service) && Service.Proxy.DestinationServiceName
   return (
     <span class="cluster">
       <AvailabilityStatus
-        availability={starting > 0 && starting === counts.Critical ? 'starting' : availabilityOf(counts, health)}
+        availability={
+          starting > 0 && starting === counts.Critical ? 'starting' : availabilityOf(counts, health, bySidecar)
+        }
       />
       <HealthyCount counts={counts} />
       <MaintenanceBadge counts={counts} />

@@ -88,10 +88,10 @@ export class NotifierRig {
   set(
     service: string,
     checks: Record<string, string> = {},
-    { Node = 'n1', Output = '', Tags = [] as string[] } = {},
+    { Node = 'n1', Output = '', Type = '', Tags = [] as string[] } = {},
   ): void {
     const Checks = Object.entries(checks).map(([CheckID, Status]) =>
-      aCheck({ CheckID, Name: CheckID, ServiceID: service, Status, Output }),
+      aCheck({ CheckID, Name: CheckID, ServiceID: service, Status, Output, Type }),
     )
     const Service = service === '' ? null : aService({ ID: service, Service: service, Tags })
     this.cluster.call('Catalog.Register', { Node, Address: '10.0.0.1', Service, Checks })

@@ -183,3 +183,20 @@ test('a token learns nothing of what it may not read', () => {
     ],
   )
 })
+
+test('a failure of the first run is a change with its output, and keeps the time of the status', () => {
+  const { cluster, state, read, failing, changes } = server()
+  const Service = aService({ ID: 'web', Service: 'web' })
+  for (const [at, Output] of [
+    [2000, ''],
+    [3000, 'refused'],
+    [4000, 'timeout'],
+  ] as const) {
+    state.now = at
+    const Check = aCheck({ CheckID: 'web', ServiceID: 'web', Type: 'http', Status: 'critical', Output })
+    cluster.call('Catalog.Register', { ...aRegistration({ Node: 'n1', Address: '10.0.0.1' }), Service, Check })
+  }
+  assert.deepEqual(changes(), ['3000 web critical>critical', '2000 web >critical'])
+  assert.equal(read().Changes[0]!.Output, 'refused')
+  assert.deepEqual(failing(), [['web', 2000, true]])
+})

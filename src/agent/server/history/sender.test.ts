@@ -162,3 +162,14 @@ test('after an election, a receiver that ignores known IDs is not left with the 
   await rig.advance(5000)
   assert.equal(statuses.at(-1), 'passing')
 })
+
+test('the first failure of a new check neither delays nor repeats its notification', async () => {
+  const rig = await NotifierRig.start({ filter: 'Status == "critical"', stableMs: 10_000 })
+  rig.set('web', { web: 'critical' }, { Type: 'http' })
+  await rig.advance(8000)
+  rig.set('web', { web: 'critical' }, { Type: 'http', Output: 'refused' })
+  await rig.advance(6000)
+  assert.equal(eventsOf(rig.requests[0]!)[0]!.Output, 'refused')
+  await rig.advance(60_000)
+  assert.deepEqual(rig.told(), ['web critical'])
+})

@@ -1,6 +1,8 @@
 /** Compares the agent's members, services and checks with the catalog, and reads in the history how they came to agree. */
+
 import type { HistoryEvent, NodeService } from '../../../api/index.ts'
 import { SERF_HEALTH } from '../../../model/catalog/health.ts'
+import { isFirstFailure } from '../../../model/catalog/history.ts'
 import { SERVICE_RESTORED } from '../../../model/cluster/diagnostics.ts'
 import {
   type Check,
@@ -192,7 +194,7 @@ const [FAILURES_MIN, ELECTIONS_MIN] = [3, 6]
 /** Trouble that comes and goes may be absent at this moment. An operator's restarts look the same, so it is advice. */
 export const flapping: Check = function* ({ events = [] }) {
   const failures = events.filter(
-    ({ Type, Status, Repeats }) => Type === 'health' && (Status === 'critical' || Repeats > 0),
+    (each) => each.Type === 'health' && !isFirstFailure(each) && (each.Status === 'critical' || each.Repeats > 0),
   )
   const names = [...Map.groupBy(failures, ({ Node }) => Node)]
     .filter(([, some]) => some.length >= FAILURES_MIN || some.some(({ Repeats }) => Repeats > 0))

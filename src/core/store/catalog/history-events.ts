@@ -2,6 +2,7 @@
  * Derives the events of the history from a commit (docs/internals/history.md). Their number and order depend only on
  * the commit, so an event has the same ID on every server and after every replay of the log.
  */
+
 import { deepEqual } from '../../../base/data/deep-equal.ts'
 import { withoutSecretIds } from '../../../base/logging/secrets.ts'
 import { joinHostPort } from '../../../base/net/host-port.ts'
@@ -13,6 +14,7 @@ import { type HealthCheck, hasTtlExpired } from '../../../model/catalog/health.t
 import { type EventType, NO_EVENT, type StoredEvent } from '../../../model/catalog/history.ts'
 import { NOTIFY_CURSOR_PREFIX, NOTIFY_LEDGER_PREFIX } from '../../../model/catalog/notify.ts'
 import type { Cause } from '../../../model/catalog/origin.ts'
+import { awaitsFirstResult } from '../../../model/catalog/starting.ts'
 import { unsyncedKindOf } from '../../../model/catalog/unsynced-check.ts'
 import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
 import { tokenByAccessor } from '../acl/acl.ts'
@@ -146,6 +148,9 @@ class Derivation {
     // These come last, so that the others have the same IDs on a server of 0.5.0, which lacks them.
     for (const { table, before, after } of changes)
       if (KINDS[table] === 'service' && before && after) this.#retag(before as ServiceRow, after as ServiceRow)
+    // Likewise for a server of 0.7.0.
+    for (const { table, before, after } of changes)
+      if (KINDS[table] === 'check' && before && after) this.#firstResult(before as HealthCheck, after as HealthCheck)
     return this.#events
   }
 
@@ -205,6 +210,13 @@ class Derivation {
     } else if (before?.Status !== after.Status && (isFailing(before) || isFailing(after))) {
       this.#transition(before, after)
     }
+  }
+
+  /** A check is critical before it has run, so only its output shows that its first result is a failure. */
+  #firstResult(before: HealthCheck, after: HealthCheck): void {
+    const isSame = before.ServiceName === after.ServiceName && before.ServiceID === after.ServiceID
+    const hasFailed = awaitsFirstResult(before) && after.Status === 'critical' && after.Output !== ''
+    if (isSame && hasFailed && !isMaintenanceId(after.CheckID)) this.#transition(before, after)
   }
 
   #transition(before: HealthCheck | undefined, after: HealthCheck | undefined, cause?: Cause): void {

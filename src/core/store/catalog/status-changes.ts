@@ -5,7 +5,7 @@
 import type { Index, WallMs } from '../../../base/text/units.ts'
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { HealthChange, TimedCheck } from '../../../model/catalog/health-history.ts'
-import type { StoredEvent } from '../../../model/catalog/history.ts'
+import { isFirstFailure, type StoredEvent } from '../../../model/catalog/history.ts'
 import { checkKey, fold } from '../engine/tables.ts'
 import type { Commit } from '../store.ts'
 import { isFailing, isMaintenanceId } from './history-events.ts'
@@ -75,8 +75,8 @@ export class StatusChanges {
     if (this.index !== index) return false
     for (const event of events.filter(isChange)) {
       const Exact = timeliness === 'live'
-      if (isFailing(event)) this.#onsets.set(keyOfCheck(event), { Time: event.Time, Exact, index })
-      else this.#onsets.delete(keyOfCheck(event))
+      if (!isFailing(event)) this.#onsets.delete(keyOfCheck(event))
+      else if (!isFirstFailure(event)) this.#onsets.set(keyOfCheck(event), { Time: event.Time, Exact, index })
       if (timeliness === 'replayed') continue
       this.recordedSince = Math.min(this.recordedSince, event.Time)
       if (this.#changes.push(changeOf(event, Exact)) > 2 * CHANGES_MAX) this.#changes.splice(0, CHANGES_MAX)
@@ -91,7 +91,8 @@ export class StatusChanges {
    */
   loadEarlier(events: readonly StoredEvent[], failsNow: (event: StoredEvent) => boolean): void {
     const changes = events.filter(isChange)
-    for (const [key, event] of new Map(changes.map((each) => [keyOfCheck(each), each]))) {
+    const ofStatus = changes.filter((each) => !isFirstFailure(each))
+    for (const [key, event] of new Map(ofStatus.map((each) => [keyOfCheck(each), each]))) {
       const hasChangedSince = (this.#onsets.get(key)?.index ?? 0) > 0
       if (hasChangedSince || !isFailing(event) || !failsNow(event)) continue
       this.#onsets.set(key, { Time: event.Time, Exact: !event.Approximate, index: 0 })

@@ -338,3 +338,14 @@ suite('large commands', () => {
     assert.equal(store.count('kvs'), 1)
   })
 })
+
+test('a restore with too many changes to list names its deletions', () => {
+  const { put, remove, retain, plan } = makeHistoryCluster()
+  retain('')
+  let before = 0
+  for (let n = 0; n < 1005; n++) before = put(`a/${n}`, 'old')
+  remove('delete-tree', 'a/')
+  put('z', 'new')
+  const { Changes, Created } = plan('', before).reply
+  assert.deepEqual([Created, Changes!.length, Changes!.at(-1)], [1005, 1000, { Key: 'z', Action: 'delete' }])
+})

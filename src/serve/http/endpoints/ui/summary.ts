@@ -67,7 +67,9 @@ export function summaryFields(
     `"ExternalSources":${orNull(summary.ExternalSources)}`,
     `"InstanceCount":${summary.InstanceCount}`,
     ...(instanceHealth ? [`"InstanceHealth":${JSON.stringify({ Passing, Warning, Critical, Maintenance })}`] : []),
-    ...(instanceHealth && summary.InstancesStarting ? [`"InstancesStarting":${summary.InstancesStarting}`] : []),
+    ...(['InstancesStarting', 'InstancesFailingBySidecar'] as const)
+      .filter((name) => instanceHealth && summary[name])
+      .map((name) => `"${name}":${summary[name]}`),
     ...(summary.ProxyFor.length === 0 ? [] : [`"ProxyFor":${jsonTexts(summary.ProxyFor)}`]),
     `"ChecksPassing":${summary.ChecksPassing},"ChecksWarning":${summary.ChecksWarning},"ChecksCritical":${summary.ChecksCritical}`,
     `"GatewayConfig":{${gateway.join(',')}}`,

@@ -74,7 +74,14 @@ const SUMMARY = {
   PeerName: string,
 }
 const INSTANCE_HEALTH = object({ Passing: integer, Warning: integer, Critical: integer, Maintenance: integer })
-const SUMMARY_OPTIONAL = ['Kind', 'ProxyFor', 'PeerName', 'InstanceHealth', 'InstancesStarting']
+const SUMMARY_OPTIONAL = [
+  'Kind',
+  'ProxyFor',
+  'PeerName',
+  'InstanceHealth',
+  'InstancesStarting',
+  'InstancesFailingBySidecar',
+]
 
 export const CATALOG_SCHEMAS = {
   CatalogOverview: object({
@@ -260,6 +267,7 @@ export const CATALOG_SCHEMAS = {
       ConnectedWithGateway: boolean,
       InstanceHealth: INSTANCE_HEALTH,
       InstancesStarting: integer,
+      InstancesFailingBySidecar: integer,
     },
     [...SUMMARY_OPTIONAL, 'ConnectedWithProxy', 'ConnectedWithGateway'],
   ),
@@ -275,6 +283,7 @@ export const CATALOG_SCHEMAS = {
       ...SUMMARY,
       InstanceHealth: INSTANCE_HEALTH,
       InstancesStarting: integer,
+      InstancesFailingBySidecar: integer,
       Source: string,
       Intention: object({
         Allowed: boolean,
