@@ -5,6 +5,9 @@ import { build, type Plugin } from 'esbuild'
 
 const ROOT = resolve(import.meta.dirname, '..')
 
+/** Each is a bundle of its own. */
+export const UI_WORKERS = { live: 'ui/live/worker.ts', syntax: 'ui/components/editor/syntax-worker.ts' }
+
 /** Appends the style sheets of components and pages to the kit's, so that a page never appears before its styles. */
 const allStyles: Plugin = {
   name: 'all-styles',
@@ -17,12 +20,10 @@ const allStyles: Plugin = {
   },
 }
 
-/** @param out the output folder, which is emptied first */
-export async function buildUi(out: string): Promise<void> {
-  rmSync(out, { recursive: true, force: true })
-  mkdirSync(out, { recursive: true })
-  const worker = await build({
-    entryPoints: [join(ROOT, 'ui/live/worker.ts')],
+/** @returns the name of its file */
+async function buildWorker(entry: string, out: string): Promise<string> {
+  const { metafile } = await build({
+    entryPoints: [join(ROOT, entry)],
     outdir: out,
     entryNames: '[name]-[hash]',
     bundle: true,
@@ -30,8 +31,18 @@ export async function buildUi(out: string): Promise<void> {
     minify: true,
     metafile: true,
   })
+  return basename(Object.keys(metafile.outputs)[0]!)
+}
+
+/** @param out the output folder, which is emptied first */
+export async function buildUi(out: string): Promise<void> {
+  rmSync(out, { recursive: true, force: true })
+  mkdirSync(out, { recursive: true })
   const { metafile } = await build({
-    define: { WORKER_FILE: JSON.stringify(basename(Object.keys(worker.metafile.outputs)[0]!)) },
+    define: {
+      WORKER_FILE: JSON.stringify(await buildWorker(UI_WORKERS.live, out)),
+      SYNTAX_WORKER_FILE: JSON.stringify(await buildWorker(UI_WORKERS.syntax, out)),
+    },
     entryPoints: ['main.tsx', 'style.css', 'icon.svg'].map((name) => join(ROOT, 'ui', name)),
     outdir: out,
     entryNames: '[name]-[hash]',

@@ -3,6 +3,7 @@
  * anchors whose clicks are intercepted to avoid a page load.
  */
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks'
+import { rememberScroll, restoreScroll } from './scroll.ts'
 import { decodeSegment, encodeSegment } from './segments.ts'
 import { settings, UI_ROOT } from './settings.ts'
 
@@ -76,6 +77,7 @@ export function navigate(href: string, { replace = false, saved = false } = {}):
   if (!replace && !saved && !mayLeave()) return
   if (replace) history.replaceState({ position }, '', href)
   else {
+    rememberScroll(position)
     history.pushState({ position: ++position }, '', href)
     scrollTo(0, 0)
   }
@@ -94,8 +96,10 @@ addEventListener('popstate', () => {
   // The browser created this entry, for a fragment of the same page.
   if (target === undefined) return history.replaceState({ position: ++position }, '')
   if (!mayLeave()) return history.go(position - target)
+  rememberScroll(position)
   position = target
   show()
+  restoreScroll(position)
 })
 
 addEventListener('beforeunload', (event) => {

@@ -2,10 +2,15 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
+import { UI_WORKERS } from '../build-ui.ts'
 import { SCRIPTS } from '../command.ts'
 import { installedNode, MANIFEST, ROOT } from './platforms.ts'
 
-const UI = { entryPoints: [join(ROOT, 'ui/main.tsx')], tsconfig: join(ROOT, 'ui/tsconfig.json'), bundle: true }
+const UI = {
+  entryPoints: ['ui/main.tsx', ...Object.values(UI_WORKERS)].map((path) => join(ROOT, path)),
+  tsconfig: join(ROOT, 'ui/tsconfig.json'),
+  bundle: true,
+}
 
 /** Finding them takes seconds, and each kind of package needs them. */
 let bundledLibraries: Promise<Set<string>> | undefined

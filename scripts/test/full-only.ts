@@ -178,6 +178,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/network/transparent-ipv6.test.ts',
   'test/system/ui/acl-clusters.test.ts',
   'test/system/ui/acl.test.ts',
+  'test/system/ui/affected-clusters.test.ts',
   'test/system/ui/all-pages.test.ts',
   'test/system/ui/availability.test.ts',
   'test/system/ui/config-entries.test.ts',
@@ -196,6 +197,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/ui/staleness.test.ts',
   'test/system/ui/tabs.test.ts',
   'test/system/ui/topology.test.ts',
+  'test/system/ui/typing.test.ts',
   'test/system/workers/lifecycle.test.ts',
 
   // Faults, overload and searches for bad input.

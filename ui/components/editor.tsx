@@ -1,9 +1,10 @@
 /** A text editor with syntax highlighting, which shows syntax errors below it. It keeps the text's line endings. */
 import { TriangleAlert } from 'lucide-preact'
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
-import { LANGUAGES, type Language, syntaxError } from '../values.ts'
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { LANGUAGES, type Language } from '../values.ts'
 import type { Code } from './editor/code.ts'
 import { ENDINGS, type Ending, ExactText, endingsName, withEnding } from './editor/line-endings.ts'
+import { useSyntaxError } from './editor/syntax-check.ts'
 import { useTexts } from './editor/texts.ts'
 import { useCaret } from './kit/caret.ts'
 import { Icon, Loading } from './kit/index.ts'
@@ -24,8 +25,6 @@ interface EditorProps {
 
 const LINES_MIN = 8
 const LINES_MAX = 32
-/** Debounce delay of the syntax check. */
-const CHECK_AFTER_MS = 200
 
 export function Editor(props: EditorProps) {
   const { label, text, language, readOnly = false, keepsBom, onLanguage } = props
@@ -175,23 +174,4 @@ function PlainField({ label, text, readOnly, isInvalid, ending, onText }: FieldP
       }}
     />
   )
-}
-
-/** JSON is checked synchronously. The other languages load a parser on demand. */
-function useSyntaxError(language: Language, text: string): string | undefined {
-  const [found, setFound] = useState<{ language: Language; error: string | undefined }>()
-  useEffect(() => {
-    if (language !== 'yaml' && language !== 'hcl' && language !== 'xml') return
-    let unmounted = false
-    const timer = setTimeout(async () => {
-      const parsers = await import('./editor/syntax-errors.ts').catch(() => undefined)
-      if (!unmounted) setFound({ language, error: parsers?.errorIn(language, text) })
-    }, CHECK_AFTER_MS)
-    return () => {
-      unmounted = true
-      clearTimeout(timer)
-    }
-  }, [language, text])
-  const jsonError = useMemo(() => syntaxError(language, text), [language, text])
-  return found?.language === language ? found.error : jsonError
 }

@@ -1,5 +1,5 @@
 /** A read through the API client, for results that `useLive` cannot give: exact 64-bit numbers, pages, whole trees. */
-import { useEffect, useLayoutEffect, useMemo, useState } from 'preact/hooks'
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { ApiError } from '../../src/api/index.ts'
 import { isForbidden, reasonOf } from '../agent.ts'
 import { type Live, useConnected } from '../live.ts'
@@ -31,6 +31,37 @@ export function useRequest<T>(
   useRetry(error, again)
   const failure = error === undefined ? undefined : reasonOf(error)
   return { value, missing: false, failure, forbidden: isForbidden(error), again }
+}
+
+const POLL_MS = 2000
+/** A poll waits this many times as long as its last read took. */
+const POLL_RATIO = 10
+
+/** Like `useRequest`, for what no live read can signal. It is repeated while the tab is shown, and a slow one seldom. */
+export function usePolled<T>(id: string | undefined, read: (signal: AbortSignal) => Promise<T>): Requested<T> {
+  const timer = useRef<number>(undefined)
+  const isDue = useRef(false)
+  const again = useRef(() => {})
+  const request = useRequest(id, async (signal) => {
+    const startMs = performance.now()
+    // After an error, `useRequest` decides whether to repeat it.
+    const value = await read(signal)
+    if (signal.aborted) return value
+    const poll = () => {
+      isDue.current = document.hidden
+      if (!document.hidden && !signal.aborted) again.current()
+    }
+    clearTimeout(timer.current)
+    timer.current = setTimeout(poll, Math.max(POLL_MS, POLL_RATIO * (performance.now() - startMs)))
+    return value
+  })
+  again.current = request.again
+  useEffect(() => {
+    const onShown = () => isDue.current && !document.hidden && again.current()
+    document.addEventListener('visibilitychange', onShown)
+    return () => document.removeEventListener('visibilitychange', onShown)
+  }, [])
+  return request
 }
 
 const RETRY_MS = 2000

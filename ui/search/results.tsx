@@ -63,11 +63,12 @@ export default function Results({ datacenter, text, input, onClose }: ResultsPro
         tabIndex={-1}
         onMouseDown={(event) => event.preventDefault()}
       >
-        {groups.map(({ title, results }) => (
+        {groups.map(({ title, note, results }) => (
           // biome-ignore lint/a11y/useSemanticElements: a listbox cannot contain a fieldset
-          <div key={title} role="group" aria-label={title}>
+          <div key={title} role="group" aria-label={note ? `${title}, ${note}` : title}>
             <p class="menu-note" aria-hidden="true">
               {title}
+              {note && ` · ${note}`}
             </p>
             {results.map((result) => (
               // biome-ignore lint/a11y/useKeyWithClickEvents: the search field handles the keys

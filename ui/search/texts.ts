@@ -9,6 +9,8 @@ export const useTexts = defineTexts({
     instances: (count: number) => counted(count, 'instance'),
     peer: (name: string) => `peer ${name}`,
     showAll: (count: number) => `Show all ${count.toLocaleString('en')}`,
+    bestOf: (shown: number, count: number, mayHaveMore: boolean) =>
+      `the best ${shown} of ${mayHaveMore ? 'at least ' : ''}${count.toLocaleString('en')} matches`,
     scan: 'Search all keys',
     scanHelp: 'Most keys have only been matched by prefix',
     scanning: (count: number) => `Searched ${count.toLocaleString('en')} keys…`,
@@ -27,6 +29,8 @@ export const useTexts = defineTexts({
     instances: (count) => `${count} 个实例`,
     peer: (name) => `对等集群 ${name}`,
     showAll: (count) => `显示全部 ${count.toLocaleString('en')} 项`,
+    bestOf: (shown, count, mayHaveMore) =>
+      `${mayHaveMore ? '至少' : '共'} ${count.toLocaleString('en')} 个匹配项中最接近的 ${shown} 个`,
     scan: '搜索所有键',
     scanHelp: '目前大多数键只按前缀匹配',
     scanning: (count) => `已搜索 ${count.toLocaleString('en')} 个键…`,

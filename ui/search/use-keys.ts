@@ -6,16 +6,20 @@
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { agentOf, isForbidden, reasonOf } from '../agent.ts'
 import { usePreference } from '../session.ts'
-import { rankOf, wordsOf } from './match.ts'
+import { bestMatches, wordsOf } from './match.ts'
 
 const PAGE_KEYS = 10_000
-/** A lookup or scan stops once it has this many. */
-const FOUND_KEYS_MAX = 50
+/** The keys that a lookup by prefix reads. */
+const PREFIX_KEYS_MAX = 1000
+/** The best matches that a scan keeps. Keys have no list of all matches to link to. */
+export const KEY_RESULTS_MAX = 20
 const TYPING_PAUSE_MS = 120
 
 export interface KeySearch {
   /** Candidates; not all of them match. */
   keys: readonly string[]
+  /** The number of matches among all keys, once a scan has read them. */
+  count: number | undefined
   loading: boolean
   failure: string | undefined
   /** Starts a scan of all keys. Undefined if none is left to read, or if one has been started. */
@@ -35,6 +39,7 @@ interface Found {
   keys: readonly string[]
   done: boolean
   scanned?: number
+  count?: number
   failure?: string
 }
 
@@ -60,6 +65,7 @@ export function useKeys(datacenter: string, text: string): KeySearch {
   const isScanRunning = scanning && !scanned?.done
   return {
     keys,
+    count: scanned?.done ? scanned.count : undefined,
     loading: first === undefined || (search !== undefined && byPrefix === undefined) || isScanRunning,
     failure: scanned?.failure ?? byPrefix?.failure,
     scan: search === undefined || scanning || first?.kind === 'unlisted' ? undefined : () => setScanOf(search),
@@ -99,9 +105,9 @@ async function lookUp(datacenter: string, prefix: string, first: FirstPage, sign
   const { kv } = agentOf(datacenter)
   const { value } =
     first.kind === 'partial'
-      ? await kv.keysPage(prefix, { pageSize: FOUND_KEYS_MAX, signal })
+      ? await kv.keysPage(prefix, { pageSize: PREFIX_KEYS_MAX, signal })
       : await kv.keys(prefix, { separator: '/', signal })
-  return { keys: value.slice(0, FOUND_KEYS_MAX), done: true }
+  return { keys: value, done: true }
 }
 
 async function scanAll(
@@ -115,16 +121,19 @@ async function scanAll(
   const words = wordsOf(text)
   let keys: string[] = []
   let scanned = first.keys.length
+  let { count } = bestMatches(first.keys, words, 0, String)
   let after = first.nextAfter
   for (let done = false; !done;) {
     const page =
       after === undefined
         ? { ...(await kv.keys('', { signal })), nextAfter: undefined }
         : await kv.keysPage('', { pageSize: PAGE_KEYS, after, signal })
-    keys = [...keys, ...page.value.filter((key) => rankOf(key, words) !== undefined).slice(0, FOUND_KEYS_MAX)]
+    const found = bestMatches([...keys, ...page.value], words, KEY_RESULTS_MAX, String)
+    count += found.count - keys.length
+    keys = found.best.map(({ item }) => item)
     scanned += page.value.length
     after = page.nextAfter
-    done = after === undefined || keys.length >= FOUND_KEYS_MAX
-    show({ keys, scanned, done })
+    done = after === undefined
+    show({ keys, scanned, count, done })
   }
 }

@@ -11,11 +11,9 @@ import { LINKS } from '../shell/links.ts'
 import { useTexts as useShellTexts } from '../shell/texts.ts'
 import { bestMatches, type Match, wordsOf } from './match.ts'
 import { useTexts } from './texts.ts'
-import { useKeys } from './use-keys.ts'
+import { KEY_RESULTS_MAX, useKeys } from './use-keys.ts'
 
 const GROUP_RESULTS_MAX = 6
-/** Keys have no list of all matches to link to. */
-const KEY_RESULTS_MAX = 20
 
 export interface Result {
   label: string
@@ -28,6 +26,8 @@ export interface Result {
 
 export interface Group {
   title: string
+  /** Says that there are more matches. */
+  note?: string | false
   /** That of its best match. */
   rank: number
   results: Result[]
@@ -43,7 +43,7 @@ export function useResults(datacenter: string, text: string) {
   const nodes = useLive<{ Node: string; Address: string }[]>(`/v1/catalog/nodes?${query}`)
   const keys = useKeys(datacenter, text)
 
-  const groups = useMemo(() => {
+  const groups = useMemo((): Group[] => {
     const words = wordsOf(text)
     const group = <T>(
       title: string,
@@ -106,6 +106,8 @@ export function useResults(datacenter: string, text: string) {
       ({ Node }) => Node,
       ({ Address }) => [Address],
     )
+    const ofKeys = bestMatches(keys.keys, words, KEY_RESULTS_MAX, String)
+    const keyCount = keys.count ?? ofKeys.count
     return [
       group(texts.groups.services, ofServices.best, serviceResult, showAll('services', ofServices.count)),
       group(
@@ -120,14 +122,17 @@ export function useResults(datacenter: string, text: string) {
         showAll('nodes', ofNodes.count),
       ),
       pages,
-      group(
-        texts.groups.keys,
-        bestMatches(keys.keys, words, KEY_RESULTS_MAX, String).best,
-        (key) => ({ label: key, icon: key.endsWith('/') ? Folder : File, target: linkToKey(datacenter, key) }),
-        keys.scan !== undefined && { label: texts.scan, detail: texts.scanHelp, icon: ScanSearch, target: keys.scan },
-      ),
+      {
+        ...group(
+          texts.groups.keys,
+          ofKeys.best,
+          (key) => ({ label: key, icon: key.endsWith('/') ? Folder : File, target: linkToKey(datacenter, key) }),
+          keys.scan !== undefined && { label: texts.scan, detail: texts.scanHelp, icon: ScanSearch, target: keys.scan },
+        ),
+        note: keyCount > KEY_RESULTS_MAX && texts.bestOf(KEY_RESULTS_MAX, keyCount, keys.scan !== undefined),
+      },
     ].sort((a, b) => a.rank - b.rank)
-  }, [datacenter, text, texts, services.value, nodes.value, keys.keys, keys.scan === undefined])
+  }, [datacenter, text, texts, services.value, nodes.value, keys.keys, keys.count, keys.scan === undefined])
 
   const lives = [services, nodes]
   return {

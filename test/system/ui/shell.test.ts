@@ -247,5 +247,17 @@ suite('web UI shell', { skip, timeout: 600_000 }, () => {
         await selected(page, /^shop\/features\/one-click-checkout/)
         assert.ok(reads.length >= 3 && reads.every(({ searchParams }) => searchParams.has('page-size')))
       }))
+
+    test('a search of all keys ranks them all, and says how many match', async () => {
+      await ui.must('PUT', '/v1/kv/z/key-1', '')
+      await on('overview', async (page) => {
+        await page.keyboard.press('Control+k')
+        await search(page).fill('key-')
+        await page.getByText('the best 20 of at least').waitFor()
+        await option(page, /^Search all keys/).click()
+        await page.getByText(`the best 20 of ${(MANY_KEYS + 1).toLocaleString('en')} matches`).waitFor()
+        await option(page, 'z/key-1').waitFor()
+      })
+    })
   })
 })

@@ -49,10 +49,13 @@ suite('typing', { skip, timeout: 600_000 }, () => {
     await page.context().close()
   })
 
-  test('in the search of 2,000 services under changes', async (t) => {
+  test('in the search of 2,000 services with sidecars, under changes', async (t) => {
     const operations = (n: number, Status: string) => {
       const [Node, ID] = [`node-${n % 50}`, `service-${n}`]
+      const sidecar = { ID: `${ID}-proxy`, Service: `${ID}-proxy`, Kind: 'connect-proxy', Port: 21_000 }
+      const proxy = { DestinationServiceName: ID, DestinationServiceID: ID }
       return [
+        { Service: { Verb: 'set', Node, Service: { ...sidecar, Proxy: proxy } } },
         { Service: { Verb: 'set', Node, Service: { ID, Service: ID, Tags: [`team-${n % 40}`, `build-${n}`] } } },
         { Check: { Verb: 'set', Check: { Node, CheckID: ID, Name: 'Probe', ServiceID: ID, Status } } },
       ]
@@ -79,7 +82,7 @@ suite('typing', { skip, timeout: 600_000 }, () => {
     const perKeyMs = await type(t, page, [...'service-', ...range(8).map(() => 'Backspace'), ...'service-1999'])
     isTyping = false
     await changes
-    await shown(page, '1 of 2,001')
+    await shown(page, '2 of 4,001')
     assert.ok(perKeyMs < 250)
     assert.deepEqual(errors, [])
   })

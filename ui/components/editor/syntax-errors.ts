@@ -1,4 +1,4 @@
-/** Syntax checks for YAML, HCL and XML. Loaded on first use, because the parsers are large. */
+/** Syntax checks for YAML, HCL and XML. They run in syntax-worker.ts. */
 import { parser as xmlParser } from '@lezer/xml'
 import { parseAllDocuments } from 'yaml'
 import { parseHcl } from '../../../src/base/hcl/hcl.ts'

@@ -35,6 +35,8 @@ export class Survey {
   readonly affected: (Affected & { datacenter: string })[] = []
   readonly running = new Set<Lookup>()
   readonly failed: Lookup[] = []
+  /** The kinds of objects that were read. */
+  readonly checked = new Set<string>()
   /** The anonymous token is not told whether ACLs have hidden something. */
   isPartial = settings.acl && getPreference('token') === ''
   isReady = false
@@ -69,6 +71,7 @@ export class Survey {
       this.isPartial = true
     })
     this.running.add(lookup)
+    this.checked.add(lookup.what)
     try {
       for (const each of await lookup.find(consul, { signal })) {
         if ('find' in each) further.push(this.#run(each))
@@ -90,7 +93,7 @@ export function SurveyView({ survey, datacenter }: { survey: Survey; datacenter:
   const { affected, running, failed, isPartial, isReady } = survey
   const names = (lookups: Iterable<Lookup>) =>
     [...new Set([...lookups].map((each) => texts.inDatacenter(each.what, each.datacenter)))].join(texts.separator)
-  if (survey.isClear) return <p class="quiet">{texts.affected.none}</p>
+  if (survey.isClear) return <p class="quiet">{texts.affected.none([...survey.checked].join(texts.separator))}</p>
   return (
     <>
       {affected.length > 0 && (

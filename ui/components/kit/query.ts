@@ -2,6 +2,7 @@
 import { createContext } from 'preact'
 import { useContext, useMemo } from 'preact/hooks'
 import { navigate, type Route } from '../../router.ts'
+import { type Facet, type Narrowed, narrow } from './facets.ts'
 
 /** The current route, provided by the shell. */
 export const RouteContext = createContext<Route>({ datacenter: '', path: [], query: new URLSearchParams() })
@@ -14,10 +15,27 @@ export function useQuery(name: string): string {
 /** @returns the values of a parameter such as `status=critical,warning`; the same array while they do not change */
 export function useQueryList(name: string): readonly string[] {
   const value = useQuery(name)
-  return useMemo(() => value.split(',').filter(Boolean).map(unescapeItem), [value])
+  return useMemo(() => itemsOf(value), [value])
 }
 
-const escapeItem = (item: string) => item.replaceAll('%', '%25').replaceAll(',', '%2C')
+/** Applies a search and the filters of the URL. For a long list, memoize all three arguments. */
+export function useFacets<T, K extends string>(
+  all: readonly T[],
+  matches: (row: T) => boolean,
+  facets: Readonly<Record<K, Facet<T>>>,
+): Narrowed<T, K> {
+  const { query } = useContext(RouteContext)
+  const selections = JSON.stringify(Object.keys(facets).map((name) => query.get(name)))
+  return useMemo(
+    () => narrow(all, matches, facets, (name) => itemsOf(query.get(name) ?? '')),
+    [all, matches, facets, selections],
+  )
+}
+
+const itemsOf = (value: string) => value.split(',').filter(Boolean).map(unescapeItem)
+
+/** A value as an item of a list parameter, for a link. */
+export const escapeItem = (item: string): string => item.replaceAll('%', '%25').replaceAll(',', '%2C')
 const unescapeItem = (item: string) => item.replaceAll('%2C', ',').replaceAll('%25', '%')
 
 /** Empty values remove their parameters. The history entry is replaced, so that Back returns to the previous page. */

@@ -37,7 +37,7 @@ export const useCommonTexts = defineTexts({
     },
     affected: {
       title: 'This affects',
-      none: 'Nothing was found that refers to it.',
+      none: (what: string) => `Checked, and not affected: ${what}.`,
       looking: 'Looking for what refers to it…',
       incomplete: 'More may be affected',
       waiting: (what: string) => `No response yet: ${what}.`,
@@ -117,7 +117,7 @@ export const useCommonTexts = defineTexts({
     },
     affected: {
       title: '受影响的对象',
-      none: '未发现引用它的对象。',
+      none: (what) => `已检查，不受影响：${what}。`,
       looking: '正在查找引用它的对象…',
       incomplete: '可能还有其他对象受影响',
       waiting: (what) => `尚无响应：${what}。`,

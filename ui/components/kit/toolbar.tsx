@@ -1,9 +1,11 @@
 /** The controls above a list: search, filters and order. Their values are in the URL's query. */
 import { ArrowUpDown, Check, ChevronDown, Search as SearchIcon } from 'lucide-preact'
 import type { ComponentChildren } from 'preact'
+import { useState } from 'preact/hooks'
 import { classes, Icon } from './icon.tsx'
 import { Popover } from './popover.tsx'
 import { updateQuery, useQuery, useQueryList } from './query.ts'
+import { compareText } from './sorting.ts'
 import { useCommonTexts } from './texts.ts'
 
 interface ToolbarProps {
@@ -49,51 +51,82 @@ export interface FilterOption {
   count?: number | undefined
 }
 
-/** Selects any number of values. Read them with `useQueryList(name)`. */
-export function Filter({ name, label, options }: { name: string; label: string; options: readonly FilterOption[] }) {
-  const texts = useCommonTexts()
-  const selected = useQueryList(name)
-  // A value from a shared URL must be removable even if no row has it.
-  const unknown = selected.filter((value) => !options.some((option) => option.value === value))
-  const all: readonly FilterOption[] = [...options, ...unknown.map((value) => ({ value, label: value }))]
-  if (all.length === 0) return null
-  const toggle = (value: string) =>
-    updateQuery({ [name]: selected.includes(value) ? selected.filter((each) => each !== value) : [...selected, value] })
+/** A menu with more options gets a search, and shows only the first ones. */
+const OPTIONS_MAX = 30
+
+interface FilterProps {
+  name: string
+  label: string
+  options: readonly FilterOption[]
+  /** Sorts the options by value, once the menu is open. */
+  sorts?: boolean
+}
+
+/** Selects any number of values. Apply them with `useFacets`, or read them with `useQueryList(name)`. */
+export function Filter(props: FilterProps) {
+  const selected = useQueryList(props.name)
+  if (props.options.length + selected.length === 0) return null
   return (
     <Popover
       class={classes('button', selected.length > 0 && 'active')}
       button={
         <>
-          {label}
+          {props.label}
           {selected.length > 0 && <span class="count"> {selected.length}</span>}
           <Icon of={ChevronDown} />
         </>
       }
     >
-      {(close) => (
-        <fieldset aria-label={label}>
-          {all.map(({ value, label, count }) => (
-            <label class="menu-item" key={value}>
-              <input type="checkbox" checked={selected.includes(value)} onChange={() => toggle(value)} />
-              <span class="truncate">{label}</span>
-              {count !== undefined && <span class="menu-end"> {count.toLocaleString('en')}</span>}
-            </label>
-          ))}
-          {selected.length > 0 && (
-            <button
-              type="button"
-              class="menu-item menu-footer"
-              onClick={() => {
-                updateQuery({ [name]: '' })
-                close()
-              }}
-            >
-              {texts.clear}
-            </button>
-          )}
-        </fieldset>
-      )}
+      {(close) => <FilterMenu {...props} close={close} />}
     </Popover>
+  )
+}
+
+function FilterMenu({ name, label, options, sorts, close }: FilterProps & { close(): void }) {
+  const texts = useCommonTexts()
+  const selected = useQueryList(name)
+  const [search, setSearch] = useState('')
+  // A value from a shared URL must be removable even if no row has it.
+  const unknown = selected.filter((value) => !options.some((option) => option.value === value))
+  const all: FilterOption[] = [...options, ...unknown.map((value) => ({ value, label: value }))]
+  const found = all.filter(({ value }) => value.toLowerCase().includes(search.toLowerCase()))
+  if (sorts) found.sort((a, b) => compareText(a.value, b.value))
+  const shown = found.filter(({ value }, at) => at < OPTIONS_MAX || selected.includes(value) || value === search)
+  const toggle = (value: string) =>
+    updateQuery({ [name]: selected.includes(value) ? selected.filter((each) => each !== value) : [...selected, value] })
+  return (
+    <fieldset aria-label={label}>
+      {(all.length > OPTIONS_MAX || search !== '') && (
+        <input
+          type="search"
+          class="menu-search"
+          aria-label={`${texts.search}: ${label}`}
+          placeholder={texts.search}
+          value={search}
+          onInput={(event) => setSearch(event.currentTarget.value)}
+        />
+      )}
+      {shown.map(({ value, label, count }) => (
+        <label class="menu-item" key={value}>
+          <input type="checkbox" checked={selected.includes(value)} onChange={() => toggle(value)} />
+          <span class="truncate">{label}</span>
+          {count !== undefined && <span class="menu-end"> {count.toLocaleString('en')}</span>}
+        </label>
+      ))}
+      {found.length > shown.length && <p class="menu-note">{texts.more(found.length - shown.length)}</p>}
+      {selected.length > 0 && (
+        <button
+          type="button"
+          class="menu-item menu-footer"
+          onClick={() => {
+            updateQuery({ [name]: '' })
+            close()
+          }}
+        >
+          {texts.clear}
+        </button>
+      )}
+    </fieldset>
   )
 }
 

@@ -17,10 +17,10 @@ import {
   SortMenu,
   Toolbar,
   useCommonTexts,
+  useFacets,
   useQuery,
-  useQueryList,
 } from '../../components/kit/index.ts'
-import { CHECK_SEARCH, isSelected, tally, typeOfCheck } from './filters.ts'
+import { CHECK_SEARCH, typeOfCheck } from './filters.ts'
 import { checkLink } from './links.ts'
 import { IncompleteNotice, MonitorFacts, PausedNotice, useMonitors } from './monitors.tsx'
 import {
@@ -40,9 +40,11 @@ import { useTexts } from './texts.ts'
 /** Rows differ in height, so a long list is shown in parts instead of being virtualized. */
 const PAGE_SIZE = 50
 
-const statusOf = (check: HealthCheck) => [healthOfCheck(check)]
-const kindOf = ({ ServiceID }: HealthCheck) => [ServiceID === '' ? 'node' : 'service']
-const typeOf = (check: HealthCheck) => [typeOfCheck(check)]
+const FACETS = {
+  status: { valuesOf: (check: HealthCheck) => [healthOfCheck(check)] },
+  kind: { valuesOf: ({ ServiceID }: HealthCheck) => [ServiceID === '' ? 'node' : 'service'] },
+  check: { valuesOf: (check: HealthCheck) => [typeOfCheck(check)] },
+}
 
 const ORDERS: Record<string, (a: HealthCheck, b: HealthCheck) => number> = {
   Status: (a, b) => HEALTHS.indexOf(healthOfCheck(a)) - HEALTHS.indexOf(healthOfCheck(b)),
@@ -59,9 +61,8 @@ interface CheckListProps {
 export function CheckList({ datacenter, checks, failures }: CheckListProps) {
   const texts = useTexts()
   const common = useCommonTexts()
-  const [status, kind, type] = [useQueryList('status'), useQueryList('kind'), useQueryList('check')]
   const [orderId = '', direction] = useQuery('sort').split(':')
-  const matches = useSearch(CHECK_SEARCH)
+  const { rows, counts } = useFacets(checks, useSearch(CHECK_SEARCH), FACETS)
   const orders = useOrders('Name')
   const [limit, setLimit] = useState(PAGE_SIZE)
   if (checks.length === 0) {
@@ -72,10 +73,7 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
     )
   }
   const compare = ORDERS[Object.hasOwn(ORDERS, orderId) ? orderId : 'Status']!
-  const shown = checks
-    .filter((each) => matches(each) && isSelected(status, statusOf(each)))
-    .filter((each) => isSelected(kind, kindOf(each)) && isSelected(type, typeOf(each)))
-    .sort((a, b) => (direction === 'desc' ? compare(b, a) : compare(a, b)) || ORDERS.Kind!(a, b))
+  const shown = rows.toSorted((a, b) => (direction === 'desc' ? compare(b, a) : compare(a, b)) || ORDERS.Kind!(a, b))
   return (
     <>
       {conditionOf(checks) === 'unreachable' && (
@@ -85,14 +83,14 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
       )}
       <Toolbar count={[shown.length, checks.length]}>
         <Search properties={CHECK_SEARCH} placeholder={texts.checkSearch} />
-        <HealthFilter counts={tally(checks, statusOf)} />
+        <HealthFilter counts={counts.status} />
         <ValueFilter
           name="kind"
           label={texts.scope}
-          counts={tally(checks, kindOf)}
+          counts={counts.kind}
           labelOf={(value) => (value === 'node' ? common.node : common.service)}
         />
-        <ValueFilter name="check" label={texts.type} counts={tally(checks, typeOf)} />
+        <ValueFilter name="check" label={texts.type} counts={counts.check} />
         <SortMenu options={[...orders, { value: 'Kind:asc', label: texts.orders.nodeChecksFirst }]} />
       </Toolbar>
       {shown.length === 0 ? (

@@ -15,7 +15,7 @@ export const useDrainTexts = defineTexts({
     lastHealthy: (names: string) => `No healthy instance of ${names} would remain.`,
     unreadable: 'a service that you may not read',
     oneLine: (charsMax: number) => `Enter one line of at most ${charsMax} characters.`,
-    existing: 'Drains that stay in effect',
+    existing: 'Existing drains',
     renewQuestion: 'Change the end of the existing drain?',
     renewHelp:
       'It has the same reason and name, so the new drain replaces it. For a separate drain, give another reason.',
@@ -57,7 +57,7 @@ export const useDrainTexts = defineTexts({
     lastHealthy: (names) => `${names} 将不再有健康的实例。`,
     unreadable: '某个你无权读取的服务',
     oneLine: (charsMax) => `请输入一行文字，最多 ${charsMax} 个字符。`,
-    existing: '仍然有效的摘流',
+    existing: '现有的摘流',
     renewQuestion: '要更改现有摘流的结束时间吗？',
     renewHelp: '它的原因和操作人相同，因此会被新的摘流取代。如需单独的摘流，请填写其他原因。',
     renew: '取代摘流',

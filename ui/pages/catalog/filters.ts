@@ -2,6 +2,7 @@
 import type { CheckServiceNode, HealthCheck, UiService } from '../../../src/api/index.ts'
 import { availabilityOfService, isOutage } from '../../../src/api/overview/availability.ts'
 import { type BriefNode, type Health, SERF_HEALTH } from '../../../src/api/overview/health.ts'
+import type { Facet } from '../../components/kit/facets.ts'
 
 /** The texts of a row that can be searched, by the name that `searchproperty` uses. */
 export type Searchable<T> = Readonly<Record<string, (row: T) => readonly (string | undefined)[] | null | undefined>>
@@ -15,12 +16,7 @@ export function searcher<T>(properties: Searchable<T>, text: string, wanted: rea
   return (row) => readers.some((read) => read(row)?.some((each) => each?.toLowerCase().includes(needle)))
 }
 
-/** A filter without a selection lets everything pass. */
-export function isSelected(selected: readonly string[], values: readonly string[]): boolean {
-  return selected.length === 0 || values.some((value) => selected.includes(value))
-}
-
-/** How many rows have each value, for a filter's menu. */
+/** How many rows have each value. */
 export function tally<T>(rows: readonly T[], valuesOf: (row: T) => readonly string[]): Map<string, number> {
   const counts = new Map<string, number>()
   for (const row of rows) for (const value of valuesOf(row)) counts.set(value, (counts.get(value) ?? 0) + 1)
@@ -73,6 +69,10 @@ export const CHECK_SEARCH: Searchable<HealthCheck> = {
   Notes: ({ Notes }) => [Notes],
   Output: ({ Output }) => [Output],
   ServiceTags: ({ ServiceTags }) => ServiceTags,
+}
+
+export function tagFacet<T>(tagsOf: (row: T) => readonly string[] | null): Facet<T> {
+  return { valuesOf: (row) => [...new Set(tagsOf(row))], needsAll: true }
 }
 
 export const GATEWAY_KINDS = ['api-gateway', 'ingress-gateway', 'terminating-gateway', 'mesh-gateway'] as const

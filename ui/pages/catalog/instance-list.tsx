@@ -1,5 +1,4 @@
 /** The instances of a service or of a node, the unhealthy ones first. */
-import { useMemo } from 'preact/hooks'
 import type { Failures } from '../../../src/api/overview/failures.ts'
 import { causesOf, conditionOf, countChecks, isFailing, rankOfChecks } from '../../../src/api/overview/health.ts'
 import {
@@ -11,9 +10,9 @@ import {
   TagList,
   Toolbar,
   useCommonTexts,
-  useQueryList,
+  useFacets,
 } from '../../components/kit/index.ts'
-import { addressOf, INSTANCE_SEARCH, isSelected, sourceOf, sourceValues, statusValues, tally } from './filters.ts'
+import { addressOf, INSTANCE_SEARCH, sourceOf, sourceValues, statusValues, tagFacet } from './filters.ts'
 import type { Instance } from './instances.ts'
 import { instanceLink, nodeLink, serviceLink } from './links.ts'
 import {
@@ -25,6 +24,7 @@ import {
   ServiceBadges,
   Since,
   SourceFilter,
+  TagFilter,
   toneOf,
   useOrders,
   useSearch,
@@ -45,25 +45,17 @@ function statusOf({ Checks }: Instance): string[] {
   return statusValues(condition === 'unreachable' ? 'critical' : condition)
 }
 
-const sourcesOf = ({ Service }: Instance) => sourceValues([sourceOf(Service)])
+const FACETS = {
+  status: { valuesOf: statusOf },
+  source: { valuesOf: ({ Service }: Instance) => sourceValues([sourceOf(Service)]) },
+  tag: tagFacet(({ Service }: Instance) => Service.Tags),
+}
 
 export function InstanceList({ datacenter, instances, failures, of }: InstanceListProps) {
   const texts = useTexts()
   const common = useCommonTexts()
-  const [status, source] = [useQueryList('status'), useQueryList('source')]
-  const matches = useSearch(INSTANCE_SEARCH)
+  const { rows, counts } = useFacets(instances, useSearch(INSTANCE_SEARCH), FACETS)
   const orders = useOrders('Name')
-  const counts = useMemo(
-    () => ({ status: tally(instances, statusOf), source: tally(instances, sourcesOf) }),
-    [instances],
-  )
-  const rows = useMemo(
-    () =>
-      instances.filter(
-        (row) => matches(row) && isSelected(status, statusOf(row)) && isSelected(source, sourcesOf(row)),
-      ),
-    [instances, matches, status, source],
-  )
   const columns: Column<Instance>[] = [
     {
       id: 'Name',
@@ -132,6 +124,7 @@ export function InstanceList({ datacenter, instances, failures, of }: InstanceLi
       <Toolbar count={[rows.length, instances.length]}>
         <Search properties={INSTANCE_SEARCH} placeholder={texts.instanceSearch} />
         <HealthFilter counts={counts.status} />
+        <TagFilter counts={counts.tag} />
         <SourceFilter counts={counts.source} />
         <SortMenu options={orders} />
       </Toolbar>

@@ -19,11 +19,11 @@ import {
   Table,
   Toolbar,
   useCommonTexts,
-  useQueryList,
+  useFacets,
 } from '../../components/kit/index.ts'
 import type { Live } from '../../live.ts'
 import type { Route } from '../../router.ts'
-import { isSelected, NODE_SEARCH, statusValues, tally, versionOf } from './filters.ts'
+import { NODE_SEARCH, statusValues, versionOf } from './filters.ts'
 import { nodeLink } from './links.ts'
 import { NodeBadges, NodeServices, NodeStatus, useServers } from './node-parts.tsx'
 import {
@@ -53,7 +53,11 @@ const statusOf = ({ condition, worst, isUnknown }: Row) =>
       ]
 const releaseOfRow = ({ release }: Row) => release
 /** Links to Consul's UI select by minor version, such as 1.16. */
-const versionValuesOf = (node: Row) => [node.release, versionOf(node).split('.').slice(0, 2).join('.')]
+const minorVersionOf = (node: Row) => [versionOf(node).split('.').slice(0, 2).join('.')]
+const FACETS = {
+  status: { valuesOf: statusOf },
+  version: { valuesOf: ({ release }: Row) => [release], aliasesOf: minorVersionOf },
+}
 
 export default function Nodes({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
@@ -75,7 +79,6 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: Brie
     datacenter,
     nodes.some(({ PeerName }) => PeerName),
   )
-  const [status, version] = [useQueryList('status'), useQueryList('version')]
   const matches = useSearch(NODE_SEARCH)
   const orders = useOrders('Node')
   const releaseOf = useReleases(datacenter)
@@ -91,14 +94,7 @@ function NodeList({ datacenter, nodes, live }: { datacenter: string; nodes: Brie
       ),
     [nodes, releaseOf, failingPeers],
   )
-  const counts = useMemo(() => ({ status: tally(all, statusOf), version: tally(all, (row) => [row.release]) }), [all])
-  const rows = useMemo(
-    () =>
-      all.filter(
-        (row) => matches(row) && isSelected(status, statusOf(row)) && isSelected(version, versionValuesOf(row)),
-      ),
-    [all, matches, status, version],
-  )
+  const { rows, counts } = useFacets(all, matches, FACETS)
   if (all.length === 0) return <Empty live={live} needs={READ_NODES} icon={Server} title={texts.noNodes} />
 
   const sinceOf = (node: Row) =>

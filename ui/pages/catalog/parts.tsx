@@ -13,6 +13,7 @@ import {
   RelativeTime,
   SearchBox,
   Status,
+  type Tally,
   useCommonTexts,
   useQuery,
   useQueryList,
@@ -145,8 +146,6 @@ export function Search<T>({ properties, placeholder }: { properties: Searchable<
   )
 }
 
-type Tally = ReadonlyMap<string, number>
-
 /** @param counts by `status` value. The rarer ones are offered only if a row has them. */
 export function HealthFilter({ counts }: { counts: Tally }) {
   const texts = useTexts()
@@ -175,9 +174,14 @@ interface ValueFilterProps {
 export function ValueFilter({ name, label, counts, labelOf = String }: ValueFilterProps) {
   const isUsed = useQuery(name) !== ''
   if (counts.size < 2 && !isUsed) return null
-  const values = [...counts.keys()].filter(Boolean).sort(compareText)
+  const values = [...counts.keys()].filter(Boolean)
   const options = values.map((value) => ({ value, label: labelOf(value), count: counts.get(value) }))
-  return <Filter name={name} label={label} options={options} />
+  return <Filter sorts name={name} label={label} options={options} />
+}
+
+export function TagFilter({ counts }: { counts: Tally }) {
+  const options = [...counts].flatMap(([value, count]) => (value === '' ? [] : { value, label: value, count }))
+  return <Filter sorts name="tag" label={useCommonTexts().tags} options={options} />
 }
 
 export function SourceFilter({ counts }: { counts: Tally }) {
@@ -208,7 +212,7 @@ export function HiddenNotice({ live, ofInstances }: { live: Live<unknown>; ofIns
 }
 
 /** What "Clear filters" removes. `peer` names the page, and stays. */
-export const LIST_PARAMETERS = ['filter', 'searchproperty', 'status', 'source', 'kind', 'check']
+export const LIST_PARAMETERS = ['filter', 'searchproperty', 'status', 'source', 'kind', 'check', 'tag']
 
 export function CheckOutput({ text, copies }: { text: string; copies?: boolean }) {
   const texts = useTexts()

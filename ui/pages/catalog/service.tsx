@@ -12,6 +12,7 @@ import {
   Card,
   compareText,
   Empty,
+  escapeItem,
   Icon,
   LiveValue,
   Loading,
@@ -220,15 +221,13 @@ function TagsTab({ route, name, peer, instances }: ServiceProps & { instances: r
       <ul class="item-list" aria-label={common.tags}>
         {tags.map(([tag, count]) => (
           <li key={tag} class="catalog-heading">
-            <a
-              href={linkTo(route.datacenter, ['services', name, 'instances'], {
-                peer,
-                filter: tag,
-                searchproperty: 'Tags',
-              })}
-            >
-              {tag || '""'}
-            </a>
+            {tag === '' ? (
+              '""'
+            ) : (
+              <a href={linkTo(route.datacenter, ['services', name, 'instances'], { peer, tag: escapeItem(tag) })}>
+                {tag}
+              </a>
+            )}
             <span class="quiet">{texts.instanceCount(count)}</span>
           </li>
         ))}

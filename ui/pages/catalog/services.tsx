@@ -25,21 +25,14 @@ import {
   TagList,
   Toolbar,
   useCommonTexts,
+  useFacets,
   useQuery,
   useQueryList,
 } from '../../components/kit/index.ts'
 import type { Live } from '../../live.ts'
 import type { Route } from '../../router.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
-import {
-  GATEWAY_KINDS,
-  isSelected,
-  kindValues,
-  SERVICE_SEARCH,
-  sourceValues,
-  statusValuesOf,
-  tally,
-} from './filters.ts'
+import { GATEWAY_KINDS, kindValues, SERVICE_SEARCH, sourceValues, statusValuesOf, tagFacet } from './filters.ts'
 import { serviceLink } from './links.ts'
 import {
   CheckCounts,
@@ -50,6 +43,7 @@ import {
   ServiceBadges,
   Since,
   SourceFilter,
+  TagFilter,
   UnknownStatus,
   useOrders,
   useSearch,
@@ -94,36 +88,28 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
     datacenter,
     all.some(({ PeerName }) => PeerName),
   )
-  const [status, kind, source] = [useQueryList('status'), useQueryList('kind'), useQueryList('source')]
+  const kind = useQueryList('kind')
   const matches = useServiceSearch(datacenter)
   const orders = useOrders('Name')
   const isUnknown = ({ PeerName }: UiService) => failingPeers.has(PeerName)
-  const statusOf = (service: UiService) => (isUnknown(service) ? ['unknown'] : statusValuesOf(service))
-  const sourcesOf = ({ ExternalSources }: UiService) => sourceValues(ExternalSources)
+  const facets = useMemo(
+    () => ({
+      status: { valuesOf: (service: UiService) => (isUnknown(service) ? ['unknown'] : statusValuesOf(service)) },
+      kind: { valuesOf: kindValues },
+      source: { valuesOf: ({ ExternalSources }: UiService) => sourceValues(ExternalSources) },
+      tag: tagFacet(({ Tags }: UiService) => Tags),
+    }),
+    [failingPeers],
+  )
 
   // A sidecar's checks count for its service, so it is listed only on request.
   const showsProxies = useQuery('filter') !== '' || kind.includes('connect-proxy')
   const listed = useMemo(() => (showsProxies ? all : all.filter((each) => !isProxy(each))), [all, showsProxies])
   const proxiesOf = useMemo(() => proxyFinder(all), [all])
-  const counts = useMemo(
-    () => ({
-      status: tally(listed, statusOf),
-      kind: tally(listed, kindValues).set('connect-proxy', all.filter(isProxy).length),
-      source: tally(listed, sourcesOf),
-    }),
-    [listed, failingPeers],
-  )
-  const rows = useMemo(
-    () =>
-      listed.filter(
-        (each) =>
-          matches(each) &&
-          isSelected(status, statusOf(each)) &&
-          isSelected(kind, kindValues(each)) &&
-          isSelected(source, sourcesOf(each)),
-      ),
-    [listed, matches, status, kind, source, failingPeers],
-  )
+  const { rows, counts } = useFacets(listed, matches, facets)
+  const proxies = useMemo(() => all.filter(isProxy), [all])
+  const proxyCount = useFacets(proxies, matches, facets).counts.kind.get('connect-proxy')
+  const kindCounts = proxyCount === undefined ? counts.kind : new Map(counts.kind).set('connect-proxy', proxyCount)
 
   if (all.length === 0) {
     return (
@@ -187,7 +173,7 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
       cell: ({ Tags }) => <TagList tags={Tags} max={3} />,
     },
   ]
-  const kinds = KINDS.filter((value) => counts.kind.get(value) || kind.includes(value))
+  const kinds = KINDS.filter((value) => kindCounts.has(value) || kind.includes(value))
   return (
     <>
       <Toolbar count={[rows.length, listed.length]}>
@@ -196,8 +182,9 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
         <Filter
           name="kind"
           label={common.kind}
-          options={kinds.map((value) => ({ value, label: kindLabel(value), count: counts.kind.get(value) ?? 0 }))}
+          options={kinds.map((value) => ({ value, label: kindLabel(value), count: kindCounts.get(value) ?? 0 }))}
         />
+        <TagFilter counts={counts.tag} />
         <SourceFilter counts={counts.source} />
         <SortMenu options={orders} />
       </Toolbar>

@@ -1,6 +1,6 @@
 /** The config entries of all kinds in one table, those with a problem first. */
 import { FileCog, Plus } from 'lucide-preact'
-import { useMemo } from 'preact/hooks'
+import { useCallback, useMemo } from 'preact/hooks'
 import type { ConfigEntry } from '../../../src/api/index.ts'
 import {
   Badge,
@@ -18,8 +18,8 @@ import {
   Table,
   Toolbar,
   useCommonTexts,
+  useFacets,
   useQuery,
-  useQueryList,
 } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
 import { idOfEntry, KIND_NAMES } from './kinds.ts'
@@ -30,6 +30,7 @@ import { summaryOf } from './summary.ts'
 import { useTexts } from './texts.ts'
 
 const nameOf = (entry: ConfigEntry) => idOfEntry(entry).name
+const FACETS = { kind: { valuesOf: ({ Kind }: ConfigEntry) => [Kind] } }
 
 export function Entries({ datacenter }: { datacenter: string }) {
   const texts = useTexts()
@@ -44,16 +45,11 @@ export function Entries({ datacenter }: { datacenter: string }) {
       .sort((a, b) => hasProblem(b) - hasProblem(a) || compareText(nameOf(a), nameOf(b)))
   }, values)
   const search = useQuery('filter').trim().toLowerCase()
-  const kinds = useQueryList('kind')
-  const rows = useMemo(
-    () =>
-      all.filter(
-        (each) =>
-          (kinds.length === 0 || kinds.includes(each.Kind)) &&
-          `${each.Kind} ${nameOf(each)}`.toLowerCase().includes(search),
-      ),
-    [all, search, kinds],
+  const matches = useCallback(
+    (each: ConfigEntry) => `${each.Kind} ${nameOf(each)}`.toLowerCase().includes(search),
+    [search],
   )
+  const { rows, counts } = useFacets(all, matches, FACETS)
   const mayCreate = useMayCreate(datacenter, ['mesh', 'service', 'intention'], all.map(nameOf))
 
   const isLoaded = lives.every(({ value, failure }) => value !== undefined || failure !== undefined)
@@ -131,8 +127,8 @@ export function Entries({ datacenter }: { datacenter: string }) {
                 <Filter
                   name="kind"
                   label={common.kind}
-                  options={KIND_NAMES.flatMap((value, at) =>
-                    values[at]?.length ? { value, label: value, count: values[at].length } : [],
+                  options={KIND_NAMES.flatMap((value) =>
+                    counts.kind.has(value) ? { value, label: value, count: counts.kind.get(value) } : [],
                   )}
                 />
               </Toolbar>

@@ -106,7 +106,7 @@ function Loaded({ live, all, service, destinations, linkOf, action }: ListProps 
       id: 'Action',
       header: texts.action,
       show: 'always',
-      width: '9rem',
+      width: '12rem',
       narrowWidth: '7.25rem',
       sortBy: (each) => ACCESS_ORDER[accessOf(each)],
       cell: (each) => (

@@ -1,8 +1,8 @@
-/** Searches the names and values below a folder. The tree may be large, so it is read once per search, not followed. */
+/** Searches the names and values below a folder. The tree may be large, so it is read again only if it has changed. */
 import { FileText, Folder } from 'lucide-preact'
-import { useMemo } from 'preact/hooks'
+import { useMemo, useRef } from 'preact/hooks'
 import { LiveValue, NoMatch, RowName, Table, useCommonTexts } from '../../components/kit/index.ts'
-import { useRequest } from '../../components/use-request.ts'
+import { usePolled } from '../../components/use-request.ts'
 import { toDisplayValue } from '../../values.ts'
 import { linkToEntry, linkToKey } from '../kv-links.ts'
 import { kvAgent } from './agent.ts'
@@ -22,12 +22,19 @@ interface Searched {
 
 /** @returns undefined without a search text */
 export function useSearch(datacenter: string, folder: string, wanted: string) {
-  const request = useRequest(wanted === '' ? undefined : folder, async (signal) => {
+  // The signal belongs to one search with one token.
+  const last = useRef<{ signal: AbortSignal; index: number; all: Searched[] }>(undefined)
+  const request = usePolled(wanted === '' ? undefined : `${datacenter}/${folder}`, async (signal) => {
+    const { kv } = kvAgent(datacenter)
+    // The index of a listing covers all keys below the folder.
+    const { index } = (await kv.keys(folder, { separator: '/', signal })).meta
+    if (last.current?.signal === signal && last.current.index === index) return last.current.all
     const all: Searched[] = []
-    for await (const { Key, Value } of kvAgent(datacenter).kv.scan(folder, { signal })) {
+    for await (const { Key, Value } of kv.scan(folder, { signal })) {
       const { text, binary } = toDisplayValue(Value)
       all.push({ key: Key, text: binary ? '' : text, isEmpty: Value.length === 0 })
     }
+    last.current = { signal, index, all }
     return all
   })
   const pattern = useMemo(() => new RegExp(wanted.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'i'), [wanted])

@@ -18,8 +18,8 @@ import {
   Table,
   Toolbar,
   useCommonTexts,
+  useFacets,
   useQuery,
-  useQueryList,
 } from '../../components/kit/index.ts'
 import { usePermission } from '../../permissions.ts'
 import { linkTo } from '../../router.ts'
@@ -71,16 +71,15 @@ export function PeerList() {
   )
 }
 
+const FACETS = { state: { valuesOf: ({ State }: Peering) => [State.toLowerCase()] } }
+
 function PeerTable({ all }: { all: readonly Peering[] }) {
   const texts = useTexts()
   const common = useCommonTexts()
   const search = useQuery('filter').trim().toLowerCase()
-  const states = useQueryList('state')
-  const rows = all.filter(
-    ({ Name, ID, State, Remote }) =>
-      (states.length === 0 || states.includes(State.toLowerCase())) &&
-      [Name, ID, Remote?.Datacenter].some((text) => text?.toLowerCase().includes(search)),
-  )
+  const matches = ({ Name, ID, Remote }: Peering) =>
+    [Name, ID, Remote?.Datacenter].some((text) => text?.toLowerCase().includes(search))
+  const { rows, counts } = useFacets(all, matches, FACETS)
   const counted = (id: 'ImportedServices' | 'ExportedServices', header: string): Column<Peering> => {
     const count = ({ StreamStatus }: Peering) => StreamStatus?.[id]?.length ?? 0
     return { id, header, width: '7rem', align: 'end', sortBy: count, cell: count }
@@ -121,7 +120,7 @@ function PeerTable({ all }: { all: readonly Peering[] }) {
           options={STATES.map((each) => ({
             value: each.toLowerCase(),
             label: texts.states[each],
-            count: all.filter(({ State }) => State === each).length,
+            count: counts.state.get(each.toLowerCase()) ?? 0,
           }))}
         />
       </Toolbar>

@@ -1,7 +1,7 @@
 /** The tabs of a peer: the services that it shares, those shared with it, and its servers. */
 
 import { Download, Server, Upload } from 'lucide-preact'
-import { useMemo } from 'preact/hooks'
+import { useCallback, useMemo } from 'preact/hooks'
 import type { Peering, UiService } from '../../../src/api/index.ts'
 import { rankOfService } from '../../../src/api/overview/availability.ts'
 import {
@@ -19,16 +19,16 @@ import {
   TagList,
   Toolbar,
   useCommonTexts,
+  useFacets,
   useQuery,
-  useQueryList,
 } from '../../components/kit/index.ts'
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
 import { settings } from '../../settings.ts'
 import { AvailabilityStatus } from '../catalog/availability-status.tsx'
-import { isSelected, statusValuesOf, tally } from '../catalog/filters.ts'
+import { statusValuesOf, tagFacet } from '../catalog/filters.ts'
 import { serviceLink } from '../catalog/links.ts'
-import { HealthFilter, UnknownStatus } from '../catalog/parts.tsx'
+import { HealthFilter, TagFilter, UnknownStatus } from '../catalog/parts.tsx'
 import { availabilityOrStarting } from '../catalog/starting.ts'
 import { writeAccess } from '../config/kinds.ts'
 import { useMayWrite } from '../config/primary.tsx'
@@ -42,18 +42,19 @@ export function Imports({ peering: { Name: peer, State } }: { peering: Peering }
   const live = useLive<UiService[]>(`/v1/internal/ui/services?instance-health&brief&peer=${encodeURIComponent(peer)}`)
   const all = useMemo(() => (live.value ?? []).filter(({ Kind }) => Kind !== 'connect-proxy'), [live.value])
   const search = useQuery('filter').trim().toLowerCase()
-  const statuses = useQueryList('status')
   const isUnknown = State === 'FAILING'
-  const statusOf = (service: UiService) => (isUnknown ? ['unknown'] : statusValuesOf(service))
-  const rows = useMemo(
-    () =>
-      all.filter(
-        (each) =>
-          isSelected(statuses, statusOf(each)) &&
-          [each.Name, ...(each.Tags ?? [])].some((text) => text.toLowerCase().includes(search)),
-      ),
-    [all, search, statuses, isUnknown],
+  const facets = useMemo(
+    () => ({
+      status: { valuesOf: (service: UiService) => (isUnknown ? ['unknown'] : statusValuesOf(service)) },
+      tag: tagFacet(({ Tags }: UiService) => Tags),
+    }),
+    [isUnknown],
   )
+  const matches = useCallback(
+    ({ Name, Tags }: UiService) => [Name, ...(Tags ?? [])].some((text) => text.toLowerCase().includes(search)),
+    [search],
+  )
+  const { rows, counts } = useFacets(all, matches, facets)
   const columns: Column<UiService>[] = [
     {
       id: 'Name',
@@ -85,7 +86,8 @@ export function Imports({ peering: { Name: peer, State } }: { peering: Peering }
           <>
             <Toolbar count={[rows.length, all.length]}>
               <SearchBox placeholder={texts.serviceSearch} />
-              <HealthFilter counts={tally(all, statusOf)} />
+              <HealthFilter counts={counts.status} />
+              <TagFilter counts={counts.tag} />
             </Toolbar>
             <Table
               label={texts.tabs['imported-services']}

@@ -2,7 +2,7 @@
 
 import { Play } from 'lucide-preact'
 import { useState } from 'preact/hooks'
-import type { PreparedQuery } from '../../../src/api/index.ts'
+import type { PreparedQuery, QueryResult } from '../../../src/api/index.ts'
 import { agentOf } from '../../agent.ts'
 import { Editor } from '../../components/editor.tsx'
 import {
@@ -12,6 +12,7 @@ import {
   confirm,
   LiveValue,
   PageHeader,
+  RelativeTime,
   Table,
   TextField,
   useCommonTexts,
@@ -24,6 +25,7 @@ import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
 import { syntaxError } from '../../values.ts'
 import { addressOf } from '../catalog/filters.ts'
+import { useRead } from '../catalog/reads.ts'
 import { usersOfQuery } from '../lookups.ts'
 import { useTexts } from './texts.ts'
 
@@ -124,28 +126,49 @@ function Result({ datacenter, query }: { datacenter: string; query: PreparedQuer
   // A template is executed by a name that it matches.
   const isTemplate = Boolean(query.Template?.Type)
   const [name, setName] = useState(query.Name ?? '')
-  const [runs, setRuns] = useState(0)
-  const result = useRequest(runs === 0 ? undefined : String(runs), (signal) =>
-    agentOf(datacenter).query.execute(isTemplate ? name : query.ID!, { signal }),
+  const [ran, setRan] = useState<string>()
+  const [source, setSource] = useState<QueryResult | null>()
+  // A result has no blocking query, so it is run again when its definition or the instances of its service change.
+  const health = source
+    ? `health/${query.Service.Connect ? 'connect' : 'service'}/${encodeURIComponent(source.Service)}`
+    : undefined
+  const local = useRead(datacenter, health, { peer: query.Service.Peer })
+  const remote = useRead((!source?.PeerName && source?.Datacenter) || datacenter, health, { peer: source?.PeerName })
+  const result = useRequest(
+    ran,
+    async (signal) => {
+      const found = await agentOf(datacenter).query.execute(isTemplate ? ran! : query.ID!, { signal })
+      if (!signal.aborted) setSource(found)
+      return { found, at: Date.now() }
+    },
+    [JSON.stringify(query), local.value, remote.value],
   )
   const run = (
-    <Button small icon={Play} disabled={isTemplate && name === ''} onClick={() => setRuns(runs + 1)}>
+    <Button
+      small
+      icon={Play}
+      disabled={isTemplate && name === ''}
+      onClick={() => (ran === name ? result.again() : setRan(name))}
+    >
       {texts.run}
     </Button>
   )
   return (
     <Card title={texts.result} actions={run}>
       {isTemplate && <TextField label={texts.lookup} trims mono value={name} onChange={setName} />}
-      {runs === 0 ? (
+      {ran === undefined ? (
         <p class="quiet">{texts.resultHelp}</p>
       ) : (
         <LiveValue live={result}>
-          {(found) => (
+          {({ found, at }) => (
             <>
               <p role="status">
                 {found
                   ? texts.summary(found.Nodes.length, found.PeerName || found.Datacenter, found.Failovers)
                   : texts.noMatch}
+              </p>
+              <p class="quiet small">
+                {common.lastUpdate} <RelativeTime time={at} />
               </p>
               <Table
                 label={texts.result}
