@@ -54,13 +54,13 @@ suite('availability and maintenance', { skip, timeout: 300_000 }, () => {
     await page.getByRole('alert').getByText('2 services failing (1 down)').waitFor()
     assert.match(
       (await items('Failing services').allTextContents()).join(),
-      /Down.*web.*0 of 1.*Degraded.*api.*2 of 3/s,
+      /Down.*web.*0 of 1.*Sidecar failing.*api.*2 of 3/s,
     )
     await go('services')
     await expectRows(page, 'Services', ['web', 'api', 'batch'], { first: true })
     for (const [name, hasText] of [
       ['web', /Down.*0 of 1 healthy/],
-      ['api', /Degraded.*2 of 3 healthy/],
+      ['api', /Sidecar failing.*2 of 3 healthy/],
       ['batch', /Maintenance.*0 of 1 healthy/],
     ] as const)
       await rowOf(page, name).filter({ hasText }).waitFor()
@@ -84,7 +84,7 @@ suite('availability and maintenance', { skip, timeout: 300_000 }, () => {
     await go('services/web/topology')
     const called = page.locator('.topology-called').getByRole('listitem')
     await called.filter({ hasText: /Maintenance.*batch/ }).waitFor()
-    await called.filter({ hasText: /Degraded.*api/ }).waitFor()
+    await called.filter({ hasText: /Sidecar failing.*api/ }).waitFor()
     await register('exit', 'exit', 'passing', { Kind: 'terminating-gateway', Port: 8443 })
     const Services = [{ Name: 'batch' }, { Name: 'web' }]
     await ui.must('PUT', '/v1/config', { Kind: 'terminating-gateway', Name: 'exit', Services })

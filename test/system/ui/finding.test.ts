@@ -48,6 +48,8 @@ suite('finding things', { skip, timeout: 300_000 }, () => {
     await rowOf(all.page, 'api').filter({ hasText: 'Sidecar failing' }).waitFor()
     await go('services/api')
     await text('Sidecar failing')
+    await register('api', 'api-2', 'critical')
+    await text('Degraded')
     await register('api', 'api', 'critical')
     await all.page.getByText('Down', { exact: true }).waitFor()
   })
