@@ -66,6 +66,7 @@ const serviceSummary = struct<ServiceSummary>({
   InstanceCount: int,
   InstanceHealth: struct<InstanceHealth>({ Passing: int, Warning: int, Critical: int, Maintenance: int }),
   InstancesStarting: sparse(int),
+  InstancesFailingBySidecar: sparse(int),
   ProxyFor: listOf(text),
   ChecksPassing: int,
   ChecksWarning: int,
@@ -167,7 +168,7 @@ export const indexedHealthHistory = struct<IndexedHealthHistory & Consistency>({
   ...QUERY_META,
   Failing: filled(list(struct<TimedCheck>(TIMED_CHECK)), () => []),
   FailingCount: int,
-  Changes: filled(list(struct<HealthChange>({ ...TIMED_CHECK, Previous: text })), () => []),
+  Changes: filled(list(struct<HealthChange>({ ...TIMED_CHECK, Previous: text, WithTarget: sparse(bool) })), () => []),
   RecordedSince: int,
   Complete: bool,
 })

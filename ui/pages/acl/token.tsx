@@ -167,7 +167,7 @@ function TokenActions({ datacenter, token, isOwn, access, onRotate }: ActionsPro
     }
   }
   const switchTo = async () => {
-    if (await confirm({ title: texts.useQuestion(name), body: texts.useHelp, action: texts.use }))
+    if (await confirm({ title: texts.useQuestion(name), body: texts.useHelp, action: texts.use, reach: 'browser' }))
       adopt(token.SecretID, token, datacenter)
   }
   return (

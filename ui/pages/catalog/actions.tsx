@@ -12,9 +12,11 @@ import { agentOf, reasonOf } from '../../agent.ts'
 import { Button, type Confirmation, confirm, TextField, toast } from '../../components/kit/index.ts'
 import { usePermissionState } from '../../permissions.ts'
 import { settings } from '../../settings.ts'
+import { usersOfChecks } from '../lookups.ts'
 import { useActionTexts } from './action-texts.ts'
+import { DrainDialog } from './drain-dialog.tsx'
 import { useDrainTexts } from './drain-texts.ts'
-import { DrainDialog, DrainNotices } from './drains.tsx'
+import { DrainNotices } from './drains.tsx'
 import { sourceOf } from './filters.ts'
 import type { Instance } from './instances.ts'
 
@@ -77,8 +79,9 @@ function InstanceButtons({ datacenter, instance }: { datacenter: string; instanc
         {source && <p>{texts.mayReturn(source)}</p>}
       </>
     )
+    const own = Checks.filter(({ ServiceID }) => ServiceID === Service.ID)
     return perform(
-      { title, body, action: texts.deregister, danger: true },
+      { title, body, affects: usersOfChecks(datacenter, Node.Node, own), action: texts.deregister, danger: true },
       () =>
         owner === 'own'
           ? agentOf(datacenter).agent.deregisterService(Service.ID, ownNode())

@@ -10,6 +10,7 @@ import {
   Empty,
   Facts,
   LiveValue,
+  MoreFields,
   NoMatch,
   PageHeader,
   RowName,
@@ -20,8 +21,10 @@ import {
   useCommonTexts,
 } from '../../components/kit/index.ts'
 import { linkTo } from '../../router.ts'
+import { unshown } from '../../unshown.ts'
 import { InstanceActions } from './actions.tsx'
 import { CheckList } from './check-list.tsx'
+import { AbsentDrains, isSameName } from './drains.tsx'
 import { addressOf, hostPort, type Searchable } from './filters.ts'
 import { InstanceBadges } from './instance-list.tsx'
 import type { Instance } from './instances.ts'
@@ -35,6 +38,10 @@ import { useTexts } from './texts.ts'
 
 const TABS = ['health-checks', 'upstreams', 'exposed-paths', 'addresses', 'metadata'] as const
 const LOOPBACK = '127.0.0.1'
+const UPSTREAM_SHOWN = [
+  ...['DestinationType', 'DestinationName', 'DestinationPeer', 'DestinationNamespace', 'DestinationPartition'],
+  ...['Datacenter', 'LocalBindAddress', 'LocalBindPort', 'LocalBindSocketPath', 'LocalBindSocketMode'],
+]
 
 type Upstream = NonNullable<CheckServiceNode['Service']['Proxy']['Upstreams']>[number]
 
@@ -48,9 +55,7 @@ export function InstancePage(props: ServiceProps & { node: string; id: string; t
   const { datacenter } = route
   const texts = useTexts()
   const needs = useMissingRule(datacenter, name, peer, node)
-  // The catalog ignores the case of names.
-  const same = (a: string, b: string) => a.toLowerCase() === b.toLowerCase()
-  const instance = live.value?.find(({ Node, Service }) => same(Node.Node, node) && same(Service.ID, id))
+  const instance = live.value?.find(({ Node, Service }) => isSameName(Node.Node, node) && isSameName(Service.ID, id))
   return (
     <>
       <PageHeader
@@ -68,6 +73,7 @@ export function InstancePage(props: ServiceProps & { node: string; id: string; t
           )
         }
       />
+      {!peer && live.value && !instance && <AbsentDrains {...{ datacenter, node, id }} />}
       <LiveValue live={live}>
         {() =>
           instance === undefined ? (
@@ -221,6 +227,7 @@ function Upstreams({ datacenter, instance }: Props) {
               <>
                 {bindAddressOf(row) && <Copy text={bindAddressOf(row)} what={texts.localAddress} />}{' '}
                 {row.LocalBindSocketMode}
+                <MoreFields names={unshown(row, UPSTREAM_SHOWN)} />
               </>
             ),
           },

@@ -12,6 +12,7 @@ import {
   Card,
   compareText,
   Empty,
+  escapeItem,
   Icon,
   LiveValue,
   Loading,
@@ -27,10 +28,11 @@ import { HistoryLink } from '../history/link.tsx'
 import { SERVICE_TABS, type ServiceTabProps } from '../mesh/service-tabs.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
 import { DnsTab } from './dns.tsx'
+import { AbsentDrains } from './drains.tsx'
 import { sourceOf, tally } from './filters.ts'
 import { InstancePage } from './instance.tsx'
 import { InstanceList } from './instance-list.tsx'
-import { type Instance, withProxies } from './instances.ts'
+import { failsBySidecar, type Instance, withProxies } from './instances.ts'
 import { serviceLink } from './links.ts'
 import { HiddenNotice, ServiceBadges } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
@@ -142,6 +144,7 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
             },
         )}
       />
+      {tab === 'instances' && isLocal && <AbsentDrains datacenter={datacenter} service={name} />}
       {tab === 'instances' && <InstancesTab {...props} isOutsideMesh={isPlain && !hasEndpoints} />}
       {tab === 'dns' && <DnsTab datacenter={datacenter} name={name} peer={peer} />}
       {tab === 'tags' && <LiveValue live={live}>{(all) => <TagsTab {...props} instances={all} />}</LiveValue>}
@@ -163,13 +166,16 @@ function Summary({ datacenter, instances }: { datacenter: string; instances: rea
   const texts = useTexts()
   const health = worstOf(countChecks(instances.flatMap(({ Checks }) => Checks)))
   const counts = countInstances(instances)
+  const bySidecar = instances.filter(failsBySidecar).length
   const starting = instances.filter(({ Checks }) => conditionOrStarting(Checks) === 'starting').length
   const { Node, Service } = instances[0]!
   const destination = isProxy(Service) && Service.Proxy.DestinationServiceName
   return (
     <span class="cluster">
       <AvailabilityStatus
-        availability={starting > 0 && starting === counts.Critical ? 'starting' : availabilityOf(counts, health)}
+        availability={
+          starting > 0 && starting === counts.Critical ? 'starting' : availabilityOf(counts, health, bySidecar)
+        }
       />
       <HealthyCount counts={counts} />
       <MaintenanceBadge counts={counts} />
@@ -215,15 +221,13 @@ function TagsTab({ route, name, peer, instances }: ServiceProps & { instances: r
       <ul class="item-list" aria-label={common.tags}>
         {tags.map(([tag, count]) => (
           <li key={tag} class="catalog-heading">
-            <a
-              href={linkTo(route.datacenter, ['services', name, 'instances'], {
-                peer,
-                filter: tag,
-                searchproperty: 'Tags',
-              })}
-            >
-              {tag || '""'}
-            </a>
+            {tag === '' ? (
+              '""'
+            ) : (
+              <a href={linkTo(route.datacenter, ['services', name, 'instances'], { peer, tag: escapeItem(tag) })}>
+                {tag}
+              </a>
+            )}
             <span class="quiet">{texts.instanceCount(count)}</span>
           </li>
         ))}

@@ -23,7 +23,7 @@ import {
 } from '../../components/kit/index.ts'
 import { type Live, useLive } from '../../live.ts'
 import { intentionAccess, useMayWrite } from '../config/primary.tsx'
-import { AccessBadge, nameLabel, originLabel, pairLabel } from './labels.tsx'
+import { AccessBadge, jwtLabel, nameLabel, originLabel, pairLabel } from './labels.tsx'
 import { ACCESSES, accessOf, concerns, idOf, pairOf } from './model.ts'
 import { removeIntention } from './remove.tsx'
 import { useTexts } from './texts.ts'
@@ -106,10 +106,14 @@ function Loaded({ live, all, service, destinations, linkOf, action }: ListProps 
       id: 'Action',
       header: texts.action,
       show: 'always',
-      width: '9rem',
+      width: '12rem',
       narrowWidth: '7.25rem',
       sortBy: (each) => ACCESS_ORDER[accessOf(each)],
-      cell: (each) => <AccessBadge access={accessOf(each)} />,
+      cell: (each) => (
+        <>
+          <AccessBadge access={accessOf(each)} /> {jwtLabel(each.JWT) && <Badge title={jwtLabel(each.JWT)}>JWT</Badge>}
+        </>
+      ),
     },
     {
       id: 'DestinationName',

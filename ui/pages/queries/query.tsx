@@ -1,15 +1,18 @@
 /** One prepared query: its definition as JSON, and its result. */
+
 import { Play } from 'lucide-preact'
 import { useState } from 'preact/hooks'
-import type { PreparedQuery } from '../../../src/api/index.ts'
+import type { PreparedQuery, QueryResult } from '../../../src/api/index.ts'
 import { agentOf } from '../../agent.ts'
 import { Editor } from '../../components/editor.tsx'
 import {
   Button,
   Card,
   Copy,
+  confirm,
   LiveValue,
   PageHeader,
+  RelativeTime,
   Table,
   TextField,
   useCommonTexts,
@@ -22,6 +25,8 @@ import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
 import { syntaxError } from '../../values.ts'
 import { addressOf } from '../catalog/filters.ts'
+import { useRead } from '../catalog/reads.ts'
+import { usersOfQuery } from '../lookups.ts'
 import { useTexts } from './texts.ts'
 
 const TEMPLATE: PreparedQuery = {
@@ -77,6 +82,13 @@ export function QueryPage({ datacenter, id }: { datacenter: string; id: string |
   // A query without a name is protected only by its ID.
   const mayWrite = usePermission(datacenter, 'query', 'write', query?.Name) || !hasName
   const title = id === undefined ? texts.newQuery : query?.Name || id
+  const affects = usersOfQuery(datacenter, title)
+  const confirmRename = (text: string) => {
+    const name = String((JSON.parse(text) as PreparedQuery).Name ?? '')
+    if (!query?.Name || query.Name.toLowerCase() === name.toLowerCase()) return true
+    const question = { title: common.renameQuestion(query.Name, name || '""'), body: texts.renameHelp, affects }
+    return confirm({ ...question, action: common.rename, danger: true })
+  }
   return (
     <>
       <PageHeader
@@ -90,7 +102,10 @@ export function QueryPage({ datacenter, id }: { datacenter: string; id: string |
           mayWrite={mayWrite}
           invalid={!draft.value?.trimStart().startsWith('{') || syntaxError('json', draft.value) !== undefined}
           saveLabel={id === undefined ? common.create : undefined}
-          deleteQuestion={id && texts.deleteQuestion(title)}
+          deleteQuestion={
+            id && { title: texts.deleteQuestion(title), body: `${texts.deleteHelp} ${common.irreversible}`, affects }
+          }
+          beforeSave={confirmRename}
         >
           {(text) => (
             <>
@@ -111,28 +126,49 @@ function Result({ datacenter, query }: { datacenter: string; query: PreparedQuer
   // A template is executed by a name that it matches.
   const isTemplate = Boolean(query.Template?.Type)
   const [name, setName] = useState(query.Name ?? '')
-  const [runs, setRuns] = useState(0)
-  const result = useRequest(runs === 0 ? undefined : String(runs), (signal) =>
-    agentOf(datacenter).query.execute(isTemplate ? name : query.ID!, { signal }),
+  const [ran, setRan] = useState<string>()
+  const [source, setSource] = useState<QueryResult | null>()
+  // A result has no blocking query, so it is run again when its definition or the instances of its service change.
+  const health = source
+    ? `health/${query.Service.Connect ? 'connect' : 'service'}/${encodeURIComponent(source.Service)}`
+    : undefined
+  const local = useRead(datacenter, health, { peer: query.Service.Peer })
+  const remote = useRead((!source?.PeerName && source?.Datacenter) || datacenter, health, { peer: source?.PeerName })
+  const result = useRequest(
+    ran,
+    async (signal) => {
+      const found = await agentOf(datacenter).query.execute(isTemplate ? ran! : query.ID!, { signal })
+      if (!signal.aborted) setSource(found)
+      return { found, at: Date.now() }
+    },
+    [JSON.stringify(query), local.value, remote.value],
   )
   const run = (
-    <Button small icon={Play} disabled={isTemplate && name === ''} onClick={() => setRuns(runs + 1)}>
+    <Button
+      small
+      icon={Play}
+      disabled={isTemplate && name === ''}
+      onClick={() => (ran === name ? result.again() : setRan(name))}
+    >
       {texts.run}
     </Button>
   )
   return (
     <Card title={texts.result} actions={run}>
       {isTemplate && <TextField label={texts.lookup} trims mono value={name} onChange={setName} />}
-      {runs === 0 ? (
+      {ran === undefined ? (
         <p class="quiet">{texts.resultHelp}</p>
       ) : (
         <LiveValue live={result}>
-          {(found) => (
+          {({ found, at }) => (
             <>
               <p role="status">
                 {found
                   ? texts.summary(found.Nodes.length, found.PeerName || found.Datacenter, found.Failovers)
                   : texts.noMatch}
+              </p>
+              <p class="quiet small">
+                {common.lastUpdate} <RelativeTime time={at} />
               </p>
               <Table
                 label={texts.result}

@@ -74,7 +74,14 @@ const SUMMARY = {
   PeerName: string,
 }
 const INSTANCE_HEALTH = object({ Passing: integer, Warning: integer, Critical: integer, Maintenance: integer })
-const SUMMARY_OPTIONAL = ['Kind', 'ProxyFor', 'PeerName', 'InstanceHealth', 'InstancesStarting']
+const SUMMARY_OPTIONAL = [
+  'Kind',
+  'ProxyFor',
+  'PeerName',
+  'InstanceHealth',
+  'InstancesStarting',
+  'InstancesFailingBySidecar',
+]
 
 export const CATALOG_SCHEMAS = {
   CatalogOverview: object({
@@ -238,7 +245,7 @@ export const CATALOG_SCHEMAS = {
   HealthHistory: object({
     Failing: list(object(TIMED_CHECK)),
     FailingCount: integer,
-    Changes: list(object({ ...TIMED_CHECK, Previous: string })),
+    Changes: list(object({ ...TIMED_CHECK, Previous: string, WithTarget: boolean }, ['WithTarget'])),
     RecordedSince: time,
     Complete: boolean,
   }),
@@ -265,6 +272,7 @@ export const CATALOG_SCHEMAS = {
       ConnectedWithGateway: boolean,
       InstanceHealth: INSTANCE_HEALTH,
       InstancesStarting: integer,
+      InstancesFailingBySidecar: integer,
     },
     [...SUMMARY_OPTIONAL, 'ConnectedWithProxy', 'ConnectedWithGateway'],
   ),
@@ -280,6 +288,7 @@ export const CATALOG_SCHEMAS = {
       ...SUMMARY,
       InstanceHealth: INSTANCE_HEALTH,
       InstancesStarting: integer,
+      InstancesFailingBySidecar: integer,
       Source: string,
       Intention: object({
         Allowed: boolean,
