@@ -20,6 +20,8 @@ type Step =
   | { kind: 'create'; roles: readonly AclRole[] }
   | { kind: 'issued'; token: Issued }
 
+const reachOf = ({ Local }: { Local?: boolean }) => (Local ? 'datacenter' : 'replicated')
+
 interface StepProps {
   datacenter: string
   onIssued(token: Issued): void
@@ -54,7 +56,12 @@ function RotateDialog({ datacenter, token, onIssued, onClose }: StepProps & { to
   const invalid = (parseGoDuration(grace) ?? -1) < 0
   const run = async () => onIssued(await agentOf(datacenter).acl.tokens.rotate(token.AccessorID, grace))
   return (
-    <FormDialog title={texts.rotateQuestion(tokenName(token))} action={texts.rotate} {...{ invalid, run, onClose }}>
+    <FormDialog
+      title={texts.rotateQuestion(tokenName(token))}
+      action={texts.rotate}
+      reach={reachOf(token)}
+      {...{ invalid, run, onClose }}
+    >
       <p>{texts.rotateHelp}</p>
       <TextField
         label={texts.grace}
@@ -82,7 +89,12 @@ function CreateDialog({ datacenter, roles, onIssued, onClose }: StepProps & { ro
   }
   const run = async () => onIssued(await agentOf(datacenter).acl.tokens.create(input))
   return (
-    <FormDialog title={texts.kinds.tokens.create} action={texts.kinds.tokens.create} {...{ invalid, run, onClose }}>
+    <FormDialog
+      title={texts.kinds.tokens.create}
+      action={texts.kinds.tokens.create}
+      reach={reachOf(value)}
+      {...{ invalid, run, onClose }}
+    >
       <Picker
         label={texts.kinds.roles.title}
         placeholder={texts.pick}
@@ -105,7 +117,7 @@ function IssuedDialog({ token, onClose }: { token: Issued; onClose(): void }) {
     </Button>
   )
   return (
-    <Dialog title={own.issued} wide onClose={onClose} footer={done}>
+    <Dialog title={own.issued} reach={reachOf(token)} wide onClose={onClose} footer={done}>
       <div class="stack">
         <Facts
           facts={[

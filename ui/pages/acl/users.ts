@@ -4,6 +4,7 @@ import { type Affected, type Confirmation, confirm, type Lookup, useCommonTexts 
 import { primaryOf } from '../../primary.ts'
 import { queriesWith } from '../lookups.ts'
 import { mayBind } from './binds.ts'
+import { HIDDEN } from './documents.ts'
 import { aclLink, linksTo, tokenName } from './links.ts'
 import type { Kind } from './store.ts'
 import { useTexts } from './texts.ts'
@@ -98,7 +99,8 @@ export function effectOf(datacenter: string, kind: Kind, object: Identity): Pick
   const { Name, SecretID, Local } = object
   if (kind === 'binding-rules') return {}
   if (kind === 'tokens') {
-    const affects = [queriesWith(datacenter, ({ Token }) => Token === SecretID)]
+    // A team sees neither secret, and the placeholders would match.
+    const affects = SecretID === HIDDEN ? [] : [queriesWith(datacenter, ({ Token }) => Token === SecretID)]
     return { reach: Local ? 'datacenter' : 'replicated', affects }
   }
   if (kind !== 'auth-methods')

@@ -1,10 +1,10 @@
 /** A dialog with a few fields, whose action runs once at a time and shows its error in place. */
 import type { ComponentChildren } from 'preact'
 import { useId, useState } from 'preact/hooks'
-import { Button, Dialog, Notice, useCommonTexts } from '../../components/kit/index.ts'
+import { Button, Dialog, Notice, type Scope, useCommonTexts } from '../../components/kit/index.ts'
 import { failureText } from './deletion.tsx'
 
-interface FormDialogProps {
+interface FormDialogProps extends Scope {
   title: string
   /** The button's label. */
   action: string
@@ -14,7 +14,7 @@ interface FormDialogProps {
   children: ComponentChildren
 }
 
-export function FormDialog({ title, action, invalid, run, onClose, children }: FormDialogProps) {
+export function FormDialog({ title, action, invalid, run, onClose, children, ...scope }: FormDialogProps) {
   const common = useCommonTexts()
   const id = useId()
   const [busy, setBusy] = useState(false)
@@ -43,7 +43,7 @@ export function FormDialog({ title, action, invalid, run, onClose, children }: F
     </>
   )
   return (
-    <Dialog title={title} onClose={onClose} footer={footer}>
+    <Dialog {...scope} title={title} onClose={onClose} footer={footer}>
       <form id={id} class="form" onSubmit={submit}>
         {children}
         {failure !== undefined && <Notice tone="critical">{failure}</Notice>}
