@@ -135,7 +135,7 @@ const isDenied = (error: unknown) => error instanceof HiddenPart || (error insta
 /** Reads the inventories that the token may read, as a team may only its own. They must include that of `set`. */
 export async function readInventories({ consul, lenient }: Cluster, set: string): Promise<Omit<Live, 'items'>> {
   try {
-    return { inventories: decodeInventories(await readKeys(consul, INVENTORY_PREFIX)) }
+    return { inventories: decodeInventories(await readKeys(consul, INVENTORY_PREFIX), set) }
   } catch (error) {
     if (!isDenied(error)) throw error
   }
@@ -145,7 +145,7 @@ export async function readInventories({ consul, lenient }: Cluster, set: string)
     if (isDenied(error)) return own
     throw error
   })
-  return { inventories: decodeInventories(readable), hidesSets: true }
+  return { inventories: decodeInventories(readable, set), hidesSets: true }
 }
 
 /** Reads the inventories, and then everything that the set's files or its inventory name. */

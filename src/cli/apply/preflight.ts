@@ -18,6 +18,7 @@ import { setPrefix } from './core/inventory.ts'
 import { ACL_KINDS, type Change, hasPrefix, type Item, subjectOf, titleOf } from './core/items.ts'
 import { type Problem, problemIn, problemOf } from './core/problems.ts'
 import { linksOf } from './core/references.ts'
+import { teamOfSet } from './core/team-sets.ts'
 
 const VALUE_BYTES_DEFAULT = 512 * 1024
 /** What the agent accepts in one request. */
@@ -144,7 +145,11 @@ export async function permissionProblems(cluster: Cluster, manifest: Manifest, c
     problemOf(item, `needs ${writeAccess(item).Resource}:write, which the token lacks`),
   )
   if (!closed.includes(inventory)) return problems
-  return [{ message: `the token needs key_prefix "${inventory}" { policy = "write" } for the inventory` }, ...problems]
+  const hint = teamOfSet(manifest.name) === undefined ? '. The sets of a team are named @TEAM or @TEAM.NAME' : ''
+  return [
+    { message: `the token needs key_prefix "${inventory}" { policy = "write" } for the inventory${hint}` },
+    ...problems,
+  ]
 }
 
 function writeAccess(item: Item): AclAccess {

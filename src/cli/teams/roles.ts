@@ -59,14 +59,14 @@ function rulesOf(team: string, level: Level, { discovery, maxTokenTtl }: TeamOpt
     rule(resource, team, use, more),
     rule(`${resource}_prefix`, `${team}-`, use, more),
   ]
-  const inventory = setPrefix(team)
+  const inventory = setPrefix(`@${team}`)
   const lines = [
     ...named('service', isAdmin ? '  intentions = "write"' : ''),
     ...named('event'),
     // A template named `pay` would also capture the lookups of `payroll`.
     rule('query_prefix', `${team}-`, manage),
     rule('key_prefix', `${team}/`, level === 'read' ? 'list' : 'write'),
-    ...[inventory, `${inventory.slice(0, -1)}-`].map((prefix) =>
+    ...[inventory, `${inventory.slice(0, -1)}.`].map((prefix) =>
       rule('key_prefix', prefix, isAdmin ? 'write' : 'list'),
     ),
     // Sessions and instances are on nodes that all teams share.

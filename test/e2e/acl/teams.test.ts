@@ -3,6 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
+import { encodeInventory, headKey, NO_INVENTORY } from '../../../src/cli/apply/core/inventory.ts'
 import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts'
 
@@ -20,7 +21,7 @@ suite('teams', { timeout: 240_000 }, () => {
   }
   function set(name: string, files: Record<string, string>, settings = ''): string {
     const directory = join(cluster.folder, `set-${++sets}`)
-    const manifest = `name = "${name}"\nkv_prefixes = ["${name === 'platform' ? 'pay' : name}/"]\n${settings}`
+    const manifest = `name = "${name === 'platform' ? name : `@${name}`}"\nkv_prefixes = ["${name === 'platform' ? 'pay' : name}/"]\n${settings}`
     for (const [path, text] of Object.entries({ 'apply.hcl': manifest, ...files })) {
       mkdirSync(dirname(join(directory, path)), { recursive: true })
       writeFileSync(join(directory, path), text)
@@ -93,8 +94,8 @@ suite('teams', { timeout: 240_000 }, () => {
     const inventories = await server.must('GET', '/v1/kv/proconsul/?keys', undefined, tokens['shop-admin'])
     assert.doesNotMatch(JSON.stringify(inventories), /pay/)
     for (const [path, text] of Object.entries(files('pay')).slice(1))
-      assert.match(await as('shop-admin', 1, 'diff', set('shop', { [path]: text })), /ACLs hide a part/)
-    assert.match(await as('shop-admin', 1, 'diff', set('pay', { 'kv/pay/a': '' })), /ACLs hide a part of .*sets\/pay/)
+      assert.match(await as('shop-admin', 1, 'diff', set('shop', { [path]: text })), /is not the team's/)
+    assert.match(await as('shop-admin', 1, 'diff', set('pay', { 'kv/pay/a': '' })), /ACLs hide a part of .*sets\/@pay/)
   })
 
   test('what a hidden set keeps secret stays out of plans and exports, and a second owner is reported', async () => {
@@ -105,6 +106,22 @@ suite('teams', { timeout: 240_000 }, () => {
     const adopted = await as('pay-admin', 0, 'apply', '-yes', '-adopt', set('pay', { 'kv/pay/db': 'other' }))
     assert.match(adopted, /another set may also own/)
     assert.doesNotMatch(adopted, /hunter2/)
-    assert.match(await as('operator', 2, 'diff', platform), /the set "pay" also owns 1 object/)
+    assert.match(await as('operator', 2, 'diff', platform), /the set "@pay" also owns 1 object/)
+  })
+
+  test("a team's inventory cannot turn an operator's run against others, or stop it", async () => {
+    await server.must('PUT', '/v1/kv/shop/password', 'hunter3')
+    const foreign = ['key:shop/password', 'config:service-intentions/shop', 'query:shop-db', 'role:shop-app']
+    const forged = { ...NO_INVENTORY, prefixes: ['shop/', ''], members: new Set([...foreign, 'key:pay/undone']) }
+    const { head, parts } = encodeInventory('@pay', forged, 'run')
+    const put = (key: string, value: unknown) => server.must('PUT', `/v1/kv/${key}`, String(value), tokens['pay-admin'])
+    for (const { key, value } of [...parts, { key: headKey('@pay'), value: head }]) await put(key, value)
+    const plan = await as('operator', 2, 'diff', '-prune', set('pay', { 'kv/pay/new': '' }))
+    assert.match(plan, /pay\/undone/)
+    assert.doesNotMatch(plan, /shop|hunter3/)
+    assert.match(await as('operator', 1, 'diff', set('pay', { 'policies/p.hcl': '# no rules' })), /is not the team's/)
+
+    for (const name of ['@pay.broken', '@pay.!']) await put(headKey(name), 'oops')
+    await as('operator', 2, 'diff', set('shop', { 'kv/shop/new': '' }))
   })
 })

@@ -24,6 +24,7 @@ import {
 } from './items.ts'
 import { KEYS_FILE, MANIFEST_FILE, type SetFile } from './paths.ts'
 import { type Problem, problemIn, problemOf, Refusal, refuseIfAny } from './problems.ts'
+import { isOfTeam, outsideTeam, TEAM_SET, teamOfSet } from './team-sets.ts'
 
 export interface Manifest {
   name: string
@@ -73,7 +74,9 @@ export function desiredState(files: readonly SetFile[]): Desired {
   return { manifest, items }
 }
 
-function placementError({ kind, name }: Item, { prefixes }: Manifest): string | undefined {
+function placementError({ kind, name, id }: Item, { name: set, prefixes }: Manifest): string | undefined {
+  const team = teamOfSet(set)
+  if (team !== undefined && !isOfTeam(team, id)) return outsideTeam(team)
   if (kind !== 'key') return undefined
   if (name.startsWith(INVENTORY_PREFIX)) return `is under ${INVENTORY_PREFIX}, which holds the inventories`
   return hasPrefix(name, prefixes) ? undefined : `is under none of the kv_prefixes of ${MANIFEST_FILE}`
@@ -145,8 +148,9 @@ const decodeManifest = weakOf(
   }),
 )
 
-export const SET_NAME = /^[A-Za-z0-9][\w.-]{0,127}$/
-export const SET_NAME_RULE = 'must be 1 to 128 letters, digits, dots, dashes and underscores'
+export const SET_NAME = new RegExp(`^[A-Za-z0-9][\\w.-]{0,127}$|${TEAM_SET.source}`)
+export const SET_NAME_RULE =
+  'must be 1 to 128 letters, digits, dots, dashes and underscores, or for a team @TEAM or @TEAM.NAME'
 
 function manifestOf(file: SetFile | undefined): Manifest {
   if (file === undefined) {

@@ -12,6 +12,7 @@ import type { Index } from '../../../base/text/units.ts'
 import { contentOf, type Item, type Key } from './items.ts'
 import { Refusal } from './problems.ts'
 import { isSecretKey, withoutSecrets } from './secrets.ts'
+import { isOfTeam, teamKeys, teamOfSet } from './team-sets.ts'
 
 export const INVENTORY_PREFIX = 'proconsul/sets/'
 export const setPrefix = (set: string) => `${INVENTORY_PREFIX}${set}/`
@@ -128,13 +129,45 @@ export function encodeInventory(set: string, inventory: Inventory, run: string) 
 
 /**
  * @param keys all keys under `INVENTORY_PREFIX`, from one read
+ * @param reader the set of this run
  * @returns the inventories by the names of their sets
  * @throws Refusal
  */
-export function decodeInventories(keys: readonly Key[]): Map<string, StoredInventory> {
+export function decodeInventories(keys: readonly Key[], reader = ''): Map<string, StoredInventory> {
   const bySet = Map.groupBy(keys, ({ name }) => name.slice(INVENTORY_PREFIX.length).split('/', 1)[0]!)
   return new Map(
-    [...bySet].map(([set, own]) => [set, decodeInventory(set, new Map(own.map((key) => [key.name, key])))]),
+    [...bySet].map(([set, own]) => {
+      const [team, byName] = [teamOfSet(set), new Map(own.map((key) => [key.name, key]))]
+      if (team !== undefined) return [set, decodeForTeam(team, set, byName, set === reader)]
+      // Teams may write such names, and no run has.
+      return [set, set.startsWith('@') ? NO_INVENTORY : decodeInventory(set, byName)]
+    }),
+  )
+}
+
+/** Leaves out what is not the team's. Its damage stops only its own runs: to others, all its keys are then secret. */
+function decodeForTeam(team: string, set: string, keys: ReadonlyMap<string, Key>, isOwn: boolean): StoredInventory {
+  const isKey = (prefix: string) => prefix.startsWith(teamKeys(team))
+  try {
+    const stored = decodeInventory(set, keys)
+    return {
+      ...stored,
+      prefixes: stored.prefixes.filter(isKey),
+      secretPrefixes: stored.secretPrefixes.filter(isKey),
+      members: new Set([...stored.members].filter((id) => isOfTeam(team, id))),
+      claims: new Map(
+        [...stored.claims].flatMap(([id, prints]) => (isOfTeam(team, id) ? [[id, prints.map(String)]] : [])),
+      ),
+    }
+  } catch (error) {
+    if (isOwn) throw error instanceof Refusal ? error : damaged(set)
+    return { ...NO_INVENTORY, secretPrefixes: [teamKeys(team)] }
+  }
+}
+
+function damaged(set: string): Refusal {
+  return new Refusal(
+    `the inventory of the set "${set}" is damaged. Remove it with "consul kv delete -recurse ${setPrefix(set)}", then apply that set with -adopt`,
   )
 }
 
@@ -150,11 +183,7 @@ function decodeInventory(set: string, keys: ReadonlyMap<string, Key>): StoredInv
   const folder = `${setPrefix(set)}${head?.Digest}/`
   const count = Math.min(head?.Parts ?? 0, keys.size)
   const bytes = Buffer.concat(Array.from({ length: count }, (_, at) => keys.get(folder + at)?.value ?? Buffer.alloc(0)))
-  if (head === undefined || digestOf(bytes) !== head.Digest) {
-    throw new Refusal(
-      `the inventory of the set "${set}" is damaged. Remove it with "consul kv delete -recurse ${setPrefix(set)}", then apply that set with -adopt`,
-    )
-  }
+  if (head === undefined || digestOf(bytes) !== head.Digest) throw damaged(set)
   const list: List = JSON.parse(bytes.toString())
   return {
     files: { ignored: new Map(list.Ignored), forced: new Set(list.Forced) },

@@ -265,7 +265,7 @@ test("a team's roles give no write access to another's names, whose prefix they 
     assert.ok(pay.allowed(resource as never, 'write', name), resource)
     assert.ok(!pay.allowed(resource as never, 'write', name.replace('pay', 'payroll')), resource)
   }
-  assert.ok(!pay.allowed('query', 'write', 'pay') && !pay.allowed('key', 'read', 'proconsul/sets/payroll/inventory'))
+  assert.ok(!pay.allowed('query', 'write', 'pay') && !pay.allowed('key', 'read', 'proconsul/sets/@payroll/inventory'))
   for (const resource of ['acl', 'agent', 'keyring', 'mesh', 'node', 'operator', 'peering'] as const)
     assert.ok(!pay.allowed(resource, 'write-any', ''), resource)
 })
