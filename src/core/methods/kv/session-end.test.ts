@@ -1,8 +1,9 @@
 /** Two teams have the rules for locks from the guide. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { aRegistration, aSession, makeCluster } from '../../../../test/support/cluster.ts'
+import { aCheck, aRegistration, aService, aSession, makeCluster } from '../../../../test/support/cluster.ts'
 import type { AclPolicy } from '../../../model/acl/acl.ts'
+import { NO_DEFINITION } from '../../../model/catalog/health.ts'
 import { NO_TXN_OP } from '../../../model/txn.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import { makeCompiler } from '../../acl/compile.ts'
@@ -71,4 +72,32 @@ test("ending another's session needs the right to delete its named queries", () 
   cluster.call('PreparedQuery.Apply', { Op: 'create', Query })
   assert.throws(() => ways.directly(token('other', keys('pay/'))), /'query:write'.* holds that query/)
   ways.directly(token('successor', `${keys('pay/')}query "pay-db" { policy = "write" }`))
+})
+
+test("ending another's session needs the right to fail the checks that follow it", () => {
+  for (const [ServiceID, rule] of [
+    ['db', 'service "db" { policy = "write" }'],
+    ['', 'node "a" { policy = "write" }'],
+  ] as const) {
+    const { call } = makeCluster()
+    const Check = aCheck({
+      CheckID: 'alive',
+      Node: 'a',
+      ServiceID,
+      Type: 'session',
+      Definition: { ...NO_DEFINITION, SessionName: 'db' },
+    })
+    call('Catalog.Register', aRegistration({ Node: 'a', Service: aService({ ID: 'db', Service: 'db' }), Check }))
+    const ID = call(
+      'Session.Apply',
+      { Op: 'create', Session: aSession({ Node: 'a', Name: 'db', NodeChecks: [] }) },
+      PAY,
+    )
+    const end = (by: Authorizer) => call('Session.Apply', { Op: 'destroy', Session: aSession({ ID }) }, by)
+    assert.throws(
+      () => end(SHOP),
+      /:write': the session is another token's, and a check of that (service|node) follows it/,
+    )
+    end(token('successor', rule))
+  }
 })
