@@ -36,6 +36,18 @@ export function requireTokenAccess(authorizer: Authorizer, access: TokenAccess):
 export const mayReadToken = (txn: ReadTxn, authorizer: Authorizer, token: AclToken): boolean =>
   trackVisibility(authorizer, (inner) => reaches(txn, inner, 'read', token))
 
+/** `mayReadToken` for a list. Most tokens have none of a delegate's roles, and are hidden without a lookup. */
+export function tokenFilter(txn: ReadTxn, authorizer: Authorizer): (token: AclToken) => boolean {
+  const readable = new Set<string>()
+  for (const { ID, Name } of txn.prefix('acl-roles', ''))
+    if (untracked(authorizer).allowed('role', 'read', Name)) readable.add(fold(ID))
+  return (token) =>
+    trackVisibility(
+      authorizer,
+      (inner) => token.Roles?.some(({ ID }) => readable.has(fold(ID))) === true && reaches(txn, inner, 'read', token),
+    )
+}
+
 /** @returns undefined if the token does not exist, or is beyond the caller's reach */
 export function reachableToken(
   txn: ReadTxn,

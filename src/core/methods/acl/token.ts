@@ -36,7 +36,7 @@ import { tokenUse } from '../feature-uses.ts'
 import { type Env, type MethodTable, type Proposal, type Read, sliced } from '../table.ts'
 import { normalizeLinks, normalizeNodeIdentities, normalizeServiceIdentities } from './grants.ts'
 import { vetId } from './ids.ts'
-import { delegatedToken, hasAclAccess, mayReadToken, reachableToken, requireTokenAccess } from './token-reach.ts'
+import { delegatedToken, hasAclAccess, reachableToken, requireTokenAccess, tokenFilter } from './token-reach.ts'
 
 /** Prefix of the IDs reserved for Consul's built-in tokens. */
 const RESERVED = '00000000-0000-0000-0000-0000000000'
@@ -140,6 +140,7 @@ function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
     requireTokenAccess(authorizer, 'read')
     const showSecrets = hasAclAccess(authorizer, 'write')
     const seesAll = hasAclAccess(authorizer, 'read')
+    const mayRead = seesAll ? () => true : tokenFilter(txn, authorizer)
     const matches = filterOf(args)
     const date = now()
     let Index = Math.max(txn.tableIndex('acl-tokens'), seesAll ? 0 : reachIndex(txn))
@@ -147,7 +148,7 @@ function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
     const slice = new SliceCounter()
     for (const token of txn.prefix('acl-tokens', '')) {
       // Reach comes first, since the report of hidden rows must not depend on the filter.
-      if ((seesAll || mayReadToken(txn, authorizer, token)) && matches(token) && !isExpired(token, date)) {
+      if (mayRead(token) && matches(token) && !isExpired(token, date)) {
         Tokens.push(tokenListEntry(tokenWithCurrentLinks(txn, token), showSecrets))
         Index = Math.max(Index, linksIndex(txn, [token]))
       }
