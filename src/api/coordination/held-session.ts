@@ -10,10 +10,11 @@ import { parseGoDuration } from '../../base/go/duration.ts'
 import { ignoreError } from '../../base/ignore-error.ts'
 import { clearTimeout, setTimeout, type Timer } from '../../base/time/timers.ts'
 import type { SessionRequest, Sessions } from '../endpoints/session.ts'
-import type { RequestOptions } from '../transport/client.ts'
+import { ApiError, type RequestOptions } from '../transport/client.ts'
 import { Backoff, isTransient, setBackgroundTimeout } from '../transport/retry.ts'
 import { disposable } from '../transport/signals.ts'
 import { RETRIED_TIMEOUT_MS } from '../transport/timeouts.ts'
+import { isUnknownToken } from '../transport/token.ts'
 
 const NANOS_PER_MS = 1e6
 const TTL_DEFAULT = '15s'
@@ -25,6 +26,9 @@ const IN_FLIGHT_MAX = 4
 const RELEASE_GRACE_MS = 2_000
 /** How long beyond twice the TTL its destruction is retried. A new leader starts the TTL anew. */
 const DESTROY_RETRY_MS = 300_000
+
+/** A token that has ended may be replaced a moment later, as after a rotation without a grace period. */
+const mayPass = (error: unknown) => isTransient(error) || (error instanceof ApiError && isUnknownToken(error.body))
 
 export interface HeldSession {
   readonly id: string
@@ -99,12 +103,12 @@ export async function holdSession(
     try {
       if (isReleased) {
         // After a permanent error, such as a revoked permission, destroying the session still frees its locks.
-        await unlock?.(id).catch((error) => (isTransient(error) ? Promise.reject(error) : undefined))
+        await unlock?.(id).catch((error) => (mayPass(error) ? Promise.reject(error) : undefined))
       }
       await sessions.destroy(id, later)
     } catch (error) {
       const mayExist = performance.now() < aliveAt + 2 * ttlMs + DESTROY_RETRY_MS
-      if (mayExist && isTransient(error)) destroyLater(backoff.next())
+      if (mayExist && mayPass(error)) destroyLater(backoff.next())
       throw error
     }
   }

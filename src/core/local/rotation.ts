@@ -13,7 +13,11 @@ export function registeredTogether(state: LocalState, undo: UndoLog, checkId: st
   const isPending =
     services.some((each) => undo.services.lastTicket(each) !== undefined) ||
     checks.some((each) => undo.checks.lastTicket(each) !== undefined)
-  if (isPending) return { services: [], checks: [] }
+  // What the catalog has not accepted may come from a token that has been deleted because it has leaked.
+  const isAccepted =
+    services.every((each) => !state.dirty.services.has(each) && !state.rejected.services.has(each)) &&
+    checks.every((each) => state.check(each)?.token !== token || state.listed.check(each) !== undefined)
+  if (isPending || !isAccepted) return { services: [], checks: [] }
   return {
     services: services.filter((each) => {
       const entry = state.services.get(each)

@@ -126,31 +126,36 @@ test('an instance whose heartbeats have moved to the successor returns after its
       .sort()
       .join()
 
-  for (const Name of ['moved', 'other']) {
+  const files = () =>
+    readdirSync(join(cluster.folder, 'client-ours'), { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile() && /services|checks/.test(entry.parentPath))
+      .map((entry) => readFileSync(join(entry.parentPath, entry.name), 'utf8'))
+      .join()
+  const rotate = ({ AccessorID }: Token, grace: string) =>
+    client.must<Token>('PUT', `/v1/acl/token/rotate/${AccessorID}?grace=${grace}`)
+
+  for (const Name of ['leaked', 'moved', 'other']) {
     const old = await server.must<Token>('PUT', '/v1/acl/token', { ServiceIdentities: [{ ServiceName: Name }] })
-    const Checks = [{ CheckID: Name, TTL: '10m' }]
     const sidecar = Name === 'moved' && { Connect: { SidecarService: {} } }
-    await client.must('PUT', '/v1/agent/service/register', { Name, Port: 80, Checks, ...sidecar }, old.SecretID)
-    const successor = await client.must<Token>('PUT', `/v1/acl/token/rotate/${old.AccessorID}?grace=1h`)
-    // An operator's token is not the successor, and must not stay on the agent's disk.
-    const token = Name === 'moved' ? successor.SecretID : MANAGEMENT
-    const files = () =>
-      readdirSync(join(cluster.folder, 'client-ours'), { recursive: true, withFileTypes: true })
-        .filter((entry) => entry.isFile() && /services|checks/.test(entry.parentPath))
-        .map((entry) => readFileSync(join(entry.parentPath, entry.name), 'utf8'))
-        .join()
+    const service = { Name, Port: 80, Checks: [{ CheckID: Name, TTL: '10m' }], ...sidecar }
+    const beat = (token: string) => client.must('PUT', `/v1/agent/check/pass/${Name}`, undefined, token)
+    await client.must('PUT', '/v1/agent/service/register', service, old.SecretID)
+    await beat(old.SecretID)
+    const successor = Name === 'leaked' ? await rotate(await rotate(old, '0s'), '0s') : await rotate(old, '1h')
+    // An operator's token has other grants, and must not stay on the agent's disk.
     await cluster.until('the stored token', async () => {
-      await client.must('PUT', `/v1/agent/check/pass/${Name}`, undefined, token)
-      return files().includes(Name === 'moved' ? successor.SecretID : old.SecretID)
+      await beat(Name === 'other' ? MANAGEMENT : successor.SecretID)
+      return files().includes(Name === 'other' ? old.SecretID : successor.SecretID)
     })
-    await server.must('DELETE', `/v1/acl/token/${old.AccessorID}`)
+    if (Name !== 'leaked') await server.must('DELETE', `/v1/acl/token/${old.AccessorID}`)
   }
-  await cluster.until('the instances', async () => (await inCatalog()) === 'consul,moved,moved-sidecar-proxy,other')
+  const moved = 'consul,leaked,moved,moved-sidecar-proxy'
+  await cluster.until('the instances', async () => (await inCatalog()) === `${moved},other`)
 
   await client.agent.kill('SIGTERM')
   await cluster.until('the leave', async () => (await inCatalog()) === 'consul')
   client = await cluster.start({ ...options, after: client })
-  await cluster.until('the return', async () => (await inCatalog()) === 'consul,moved,moved-sidecar-proxy')
+  await cluster.until('the return', async () => (await inCatalog()) === moved)
   await cluster.until('the denial', async () => /blocked by ACLs.*other/.test(client.agent.output()))
-  assert.equal(await inCatalog(), 'consul,moved,moved-sidecar-proxy')
+  assert.equal(await inCatalog(), moved)
 })

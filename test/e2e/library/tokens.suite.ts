@@ -1,5 +1,6 @@
 /** The client through rotations of its token and changes of its policies: a server and a client agent, default deny. */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, before, suite, type TestContext, test } from 'node:test'
@@ -150,6 +151,25 @@ export function tokensSuite(kind: Kind): void {
       assert.deepEqual((await root.session.list()).value, [])
       await announced.stop()
       await instances.has('')
+    })
+
+    test('a leader whose token ends before it is replaced leads again without waiting for its old session', async (t) => {
+      const { issue } = await policy('leak', rule('key_prefix', 'leak/', 'write') + rule('session_prefix', '', 'write'))
+      let token = await issue()
+      const refused = Promise.withResolvers<void>()
+      const consul = connect({ address, token: () => token.SecretID })
+      const election = await consul.elect('leak/leader', { ttl: '1h', onError: () => refused.resolve() })
+      t.after(() => election.stop())
+      const terms = election[Symbol.asyncIterator]()
+      const { lost } = (await terms.next()).value
+      await root.acl.tokens.delete(token.AccessorID)
+      // Consul ends no open query with its token.
+      await root.kv.put('leak/leader', 'wake', { flags: (await root.kv.get('leak/leader')).value!.Flags })
+      if (!lost.aborted) await once(lost, 'abort')
+      const next = terms.next()
+      await refused.promise
+      token = await issue()
+      assert.equal((await next).value.lost.aborted, false)
     })
 
     test('streams go on with the next token', { skip: kind !== 'ours' && 'Consul has no such streams' }, async (t) => {
