@@ -142,7 +142,7 @@ export interface Self {
    * Enables or disables maintenance mode, a critical check, for a local service, or for the node if `service` is "".
    * Throws `ConsulError` for an unknown service.
    */
-  maintain(request: { service: string; enable: boolean; reason: string; token: string }): Promise<void>
+  maintain(request: { service: string; enable: boolean; reason: string; token: string; origin?: Origin }): Promise<void>
   /** Reloads the configuration and applies the reloadable settings. If it is invalid, throws and changes nothing. */
   reload(): Promise<void>
   restarts: {

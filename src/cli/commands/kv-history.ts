@@ -85,7 +85,8 @@ function versionTable(versions: readonly KVVersion[], descriptions: ReadonlyMap<
   const hasFlags = versions.some(({ Flags }) => Flags !== 0n)
   const rows = versions.map(({ ModifyIndex, Time, AccessorID, Identity, Flags, Deleted, Value, Session }) => {
     const description = descriptions.get(AccessorID)
-    const name = Identity ? escapeControls(Identity) : description && quoteGo(description.slice(0, 40))
+    // Teams choose descriptions, which must not pass for a login.
+    const name = Identity ? `(login) ${escapeControls(Identity)}` : description && quoteGo(description.slice(0, 40))
     const author = (escapeText(AccessorID) || '-') + (name ? ` ${name}` : '')
     const value = Deleted ? '(deleted)' : previewValue(Value) + (Session ? ' (locked)' : '')
     return [String(ModifyIndex), Time ?? '-', author, ...(hasFlags ? [String(Flags)] : []), value]

@@ -158,7 +158,7 @@ export type LocalRequest = { ticket: number } & (
    * Enables or disables maintenance mode, which is a critical check. It applies to a service, or to the node if
    * `service` is "".
    */
-  | { kind: 'maintain'; service: string; enable: boolean; reason: string; token: string }
+  | { kind: 'maintain'; service: string; enable: boolean; reason: string; token: string; origin?: Origin | undefined }
   /** Updates a TTL check. `date` is the current wall-clock time, for the persisted expiry. */
   | { kind: 'update-check'; id: string; status: string; output: string; date: WallMs }
 )
@@ -203,7 +203,7 @@ export type LocalInput =
   | { kind: 'readmitted' }
   /** The agent's tokens changed, so denied syncs may now succeed. */
   | { kind: 'tokens-changed' }
-  /** The token `from`, which has registered the check, has been rotated to `to`, with which the check is updated. */
+  /** The token `from`, which has registered the check, has been replaced by `to`, with which the check is updated. */
   | { kind: 'token-rotated'; check: string; from: string; to: string }
   /** Whether the agent's present token may read every service, including those that are not registered yet. */
   | { kind: 'agent-token-resolved'; readsAllServices: boolean }

@@ -33,6 +33,7 @@ import type {
   LocalCheckRegistration,
   LocalContext,
   LocalDefinitions,
+  LocalRequest,
   LocalServiceRegistration,
   TagSources,
 } from './messages.ts'
@@ -205,8 +206,8 @@ export class Registry {
     return undefined
   }
 
-  maintain(now: Instant, request: { service: string; enable: boolean; reason: string; token: string }): Rejection {
-    const { service: id, enable, reason, token } = request
+  maintain(now: Instant, request: LocalRequest & { kind: 'maintain' }): Rejection {
+    const { service: id, enable, reason, token, origin = originOf('request') } = request
     const service = id === '' ? undefined : this.#state.service(id)
     if (id !== '' && service === undefined) return `No service registered with ID ${quoteGo(id)}`
     const what = service === undefined ? 'Node' : 'Service'
@@ -215,7 +216,7 @@ export class Registry {
     const enabled = this.#state.check(CheckID) !== undefined
     if (enabled === enable) return undefined
     if (enable) this.addCheck(now, { check, run: NO_CHECK_SETTINGS, token })
-    else this.removeCheck(CheckID, originOf('request'))
+    else this.removeCheck(CheckID, origin)
     this.#context.log('info', `${what} ${enable ? 'entered' : 'left'} maintenance mode`, service && { service: id })
     return undefined
   }

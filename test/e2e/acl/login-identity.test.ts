@@ -36,10 +36,18 @@ suite('the identity of a login', () => {
       ...of((await consul.kv.history('app/a')).value.slice(1)),
       ...of((await consul.kv.deleted('app/')).value),
       ...of((await consul.drains.list()).value),
-      ...of(['instance-registered', 'drain-started', 'instance-deregistered'].map(event)),
+      ...of(
+        [
+          'instance-registered',
+          'drain-started',
+          'maintenance-started',
+          'maintenance-ended',
+          'instance-deregistered',
+        ].map(event),
+      ),
     ]
   }
-  const EVERYWHERE = Array(8).fill(ADA)
+  const EVERYWHERE = Array(10).fill(ADA)
 
   before(async () => {
     server = await startServer()
@@ -70,6 +78,7 @@ suite('the identity of a login', () => {
     for (const ID of ['one', 'two']) await ada.agent.registerService({ Name: 'web', ID })
     await cluster.until('two instances', async () => (await root.health.service('web')).value.length === 2)
     await ada.drains.start({ ServiceName: 'web', ServiceID: 'one', Reason: 'test', Author: 'eve' })
+    for (const enable of [true, false]) await ada.agent.maintain({ service: 'two', enable })
     await ada.agent.deregisterService('two')
     await cluster.until('one instance', async () => (await root.health.service('web')).value.length === 1)
     await ada.acl.logout()
@@ -104,7 +113,7 @@ suite('the identity of a login', () => {
     const [reader, writer] = [await holderOf('read'), await holderOf('write')]
     await root.acl.tokens.update('00000000-0000-0000-0000-000000000002', { Policies: [{ Name: 'write' }] })
     assert.deepEqual(await identities(writer), EVERYWHERE)
-    for (const consul of [reader, as('')]) assert.deepEqual(await identities(consul), Array(8).fill('-'))
+    for (const consul of [reader, as('')]) assert.deepEqual(await identities(consul), Array(10).fill('-'))
     const after = (await root.kv.history('app/a')).value.at(-1)!.ModifyIndex
     for (const [consul, expected] of [
       [writer, ADA],

@@ -232,7 +232,10 @@ class Derivation {
     event.Previous = before?.Status ?? ''
     event.Output = this.#text(after?.Output ?? '', OUTPUT_CHARS_MAX)
     if (ofDrain !== undefined) return
-    if (event.Type === 'maintenance-started') event.Reason = this.#text(check.Notes, OUTPUT_CHARS_MAX)
+    if (event.Type === 'maintenance-started') {
+      event.Reason = this.#text(check.Notes, OUTPUT_CHARS_MAX)
+      this.#setToken(event, this.#commit.command?.stamp?.accessor ?? '')
+    }
     if (event.Type.startsWith('drain-')) this.#describeDrain(event, check)
     if (check.ServiceID === '') setAffected(event, this.#servicesOn(Node, PeerName))
     // An unsynced check ends when its agent has synced or reports otherwise, which nobody has requested.

@@ -10,6 +10,7 @@ import { requirePermission } from '../../../../core/acl/denied.ts'
 import type { HttpResponse } from '../../../../host/host.ts'
 import { DOWN_ACCESSOR } from '../../../../model/acl/acl.ts'
 import { NODE_MAINTENANCE, SERVICE_MAINTENANCE_PREFIX } from '../../../../model/catalog/health.ts'
+import { requestOrigin } from '../../../../model/catalog/origin.ts'
 import { ConsulError, isAclError } from '../../../../model/errors.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { done, type Exchange, refuseNamespace } from '../../framework/exchange.ts'
@@ -87,7 +88,8 @@ export async function serviceMaintenance(exchange: Exchange): Promise<HttpRespon
 
 async function maintain(exchange: Exchange, service: string, enable: boolean): Promise<HttpResponse> {
   const reason = exchange.params.get('reason')
-  await exchange.backend.self.maintain({ service, enable, reason, token: token(exchange) })
+  const origin = requestOrigin(exchange.request.remote.host, (await authorizer(exchange)).accessor)
+  await exchange.backend.self.maintain({ service, enable, reason, token: token(exchange), origin })
   return done()
 }
 
