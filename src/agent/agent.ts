@@ -38,6 +38,7 @@ import { type Restarter, Restarts } from './operations/restart/restarts.ts'
 import { recordCallers } from './telemetry/callers.ts'
 import { logStalls } from './telemetry/stalls.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
+import { UseRecorder } from './use/recorder.ts'
 
 export interface Agent extends Caller {
   readonly nodeName: string
@@ -136,7 +137,9 @@ export async function startAgentOn(
     options.measuring?.(() => registry.latest())
     const callers = recordCallers(baseHost, disposables)
     const { log } = disposables.adopt(limitRepeatedErrors(baseHost, baseHost.log), stopPart)
-    const host = { ...baseHost, log, metrics: registry, callers, paths: new Paths() }
+    const uses = new UseRecorder(baseHost, config.datacenter)
+    callers.onRequest = uses.requested
+    const host = { ...baseHost, log, metrics: registry, callers, uses, paths: new Paths() }
     options.identified?.(nodeId, await hasGossipKey(config, disk))
     const stopAgent = (failure?: Error) => void stop(failure).catch(ignoreError('`ended` rejects with it'))
     const credentials = await openCredentials({ config, host, disk, carryOver, stopAgent, disposables }, options)
@@ -173,6 +176,7 @@ export async function startAgentOn(
       configFiles,
       registry,
       callers,
+      uses,
       denials: await recordDenials(config, host),
       problems,
       disposables,
@@ -305,6 +309,9 @@ function makeLifecycle(config: RuntimeConfig, host: Host) {
     const announcement = restarts?.disable(isRestart)
     try {
       if (announcement !== undefined) await announcement
+      // A restart carries the uses over.
+      const report = failure === undefined && !isRestart ? node?.reportLastUses() : undefined
+      if (report !== undefined) await report
       const handover = failure === undefined ? node?.handOver?.() : undefined
       if (handover !== undefined) await handover
       await end()

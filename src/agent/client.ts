@@ -30,6 +30,7 @@ import { openChecker } from './server/agentless/open-checker.ts'
 import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { releaseUnusedMemory } from './telemetry/unused-memory.ts'
+import { toServers } from './use/to-servers.ts'
 
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const { tokens, tls, bootstrap, enrollment, disposables } = deps
@@ -84,11 +85,12 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   disposables.adopt(views, stop)
 
   const boundsUnverified = config.acl.enabled && config.acl.defaultPolicy === 'deny'
-  const { backend, cache, leafCerts, local, opened, leave, rejectRequests } = await runCommon(agent, {
+  const { backend, cache, leafCerts, local, reporter, opened, leave, rejectRequests } = await runCommon(agent, {
     pools,
     caller: makeGate(views, { host, resolveToken, boundsUnverified }),
     snapshot: views.snapshot,
     servers: pool,
+    useDestination: toServers(pool, pools, () => router.of(datacenter)),
     resolveToken,
     features,
     writes,
@@ -128,6 +130,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     opened,
     joinAtStart: pools.joinAtStart,
     leave,
+    reportLastUses: () => reporter.reportLast(),
     rejectRequests() {
       dispatch.stop()
       views.stop()

@@ -57,6 +57,8 @@ import { type RunningLocal, runLocal } from './services/local.ts'
 import { makeRemoteExec } from './services/remote-exec.ts'
 import { certificateReporter } from './telemetry/certificate-report.ts'
 import { trackLeafExpiry } from './telemetry/leaf-expiry.ts'
+import type { UseRecorder } from './use/recorder.ts'
+import { type UseDestination, UseReporter } from './use/reporter.ts'
 
 /** Dependencies for starting a server or client agent. */
 export interface NodeDeps {
@@ -87,6 +89,8 @@ export interface NodeDeps {
   registry: Registry
   /** The record behind `host.callers`. */
   callers: RecentCallers
+  /** The recorder behind `host.uses`. */
+  uses: UseRecorder
   /** The recorder behind `host.denials`. */
   denials?: DenialRecorder | undefined
   /** The latest warnings and errors of the log. */
@@ -108,6 +112,8 @@ export interface RunningNode {
   leave(): Promise<void>
   /** Call before an orderly stop. Never rejects. @returns undefined unless this is a leader with a successor */
   handOver?(): Promise<void> | undefined
+  /** Call before an orderly stop. Never rejects. @returns undefined if the record of use lacks nothing */
+  reportLastUses(): Promise<unknown> | undefined
   /** Rejects new requests and ends blocking queries. In-flight writes continue. */
   rejectRequests(): void
 }
@@ -125,6 +131,8 @@ export interface Role {
   snapshot: SnapshotCaller
   /** Sends RPCs to one server. */
   servers: Pick<Pool, 'call'>
+  /** Takes the reports for the record of use. */
+  useDestination: UseDestination
   /** Resolves callers' ACL tokens. */
   resolveToken: ResolveToken
   /** Refuses the features that a server lacks. */
@@ -146,6 +154,7 @@ export interface Common {
   cache: AgentCache
   leafCerts: LeafCerts
   local: RunningLocal
+  reporter: UseReporter
   /** See `RunningNode`. */
   opened(): void
   leave(): Promise<void>
@@ -241,7 +250,9 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   }
 
   const defaultIntention = followDefaultIntention(config.acl, pools)
-  const self = makeSelf(agent, role, { local, events, cache, leafExpiry: observer, leave, defaultIntention })
+  const reporting = { destination: role.useDestination, local: local.self, resolveToken, members }
+  const reporter = disposables.adopt(new UseReporter(agent, reporting), stop)
+  const self = makeSelf(agent, role, { reporter, local, events, cache, leafExpiry: observer, leave, defaultIntention })
   const lockWatches = disposables.adopt(new LockWatches(host, role.caller, carryOver), stop)
   const backend = makeBackend(agent, role, { self, cache, leafCerts, lockWatches, stopping: stopping.signal })
   let { xdsUpdatesPerSecond } = config
@@ -260,7 +271,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     void earlierSenders?.fenceAll(local.readmitted)
     local.start()
   }
-  return { backend, cache, leafCerts, local, opened, leave, rejectRequests }
+  return { backend, cache, leafCerts, local, reporter, opened, leave, rejectRequests }
 }
 
 interface BackendComponents extends Pick<Common, 'cache' | 'leafCerts'>, Pick<Backend, 'self' | 'stopping'> {
@@ -339,6 +350,7 @@ function makeBackend(
     registry,
     callers: host.callers,
     denials: host.denials,
+    uses: host.uses,
     profiler: host.profiler,
     authorize: authorizeWith(resolveToken),
     resolveToken,
@@ -346,7 +358,7 @@ function makeBackend(
   }
 }
 
-interface SelfSources extends Pick<Common, 'local' | 'cache' | 'leave'> {
+interface SelfSources extends Pick<Common, 'local' | 'cache' | 'leave' | 'reporter'> {
   events: ReturnType<typeof makeUserEvents>
   leafExpiry: ReturnType<typeof trackLeafExpiry>
   defaultIntention: DefaultIntention
@@ -389,6 +401,7 @@ function makeSelf(agent: NodeDeps, role: Role, components: SelfSources): Self {
     stats: () => infoSections(info()),
     top: (query) => agentTop({ host, nodeName, callers, resolveToken }, query),
     denials: async (query) => (await loadDenials()).agentDenials(denialsDeps, query),
+    reportUse: () => components.reporter.reportEarly(),
     diagnostics: lazyDiagnostician(agent, role, {
       denialsDeps,
       services: local.self.services,

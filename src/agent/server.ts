@@ -46,6 +46,7 @@ import { healthMetricsDuty } from './server/leader/health-metrics.ts'
 import { keyExpiryDuty } from './server/leader/kv-expiry.ts'
 import { openLeader } from './server/leader/open.ts'
 import { openReplicas } from './server/replicas/open.ts'
+import { openUseRecord } from './server/use/open.ts'
 import { openReadWorkers } from './server/workers/open.ts'
 import { startMonitors } from './server-monitors.ts'
 import { bindPort, servePort } from './server-port.ts'
@@ -110,6 +111,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const snapshots = new Snapshots(agent, { raft, pools, forwarding, acls })
   const peering = openPeeringControl(agent, { raft, acls, rpc, streams })
   if (federation !== undefined) disposables.adopt(federation.watchGateways(dispatch, internalToken), stop)
+  const use = openUseRecord(agent, { raft, pools, forwarding, acls, dispatch })
 
   // What a client agent has too: local services and checks, caches, and the backend of the listeners.
   const node = await runCommon(agent, {
@@ -117,6 +119,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     caller: rpc.gate.forOwnCalls(reloadableLimit(agent.config, host, reloads.onReload)),
     snapshot: snapshots.call,
     servers: forwarding.calls,
+    useDestination: use.destination,
     resolveToken,
     features,
     writes: forwarding.writes,
@@ -187,6 +190,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     ...agentless.handlers,
     ...history.handlers,
     ...replicas.handlers,
+    ...use.handlers,
     ...(enrollment?.handlers ?? unenrolledHandlers(nodeName, acls.authorize)),
   }
   dispatch.register(handlers, agentless.immediateHandlers)
@@ -217,6 +221,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     },
     joinAtStart: pools.joinAtStart,
     leave: node.leave,
+    reportLastUses: () => node.reporter.reportLast()?.then(use.pushLast) ?? use.pushLast(),
     handOver: () => handOverBeforeStop({ host, raft, drain: () => dispatch.drain(), log: host.log.named('server') }),
     rejectRequests() {
       dispatch.stop()

@@ -5,6 +5,7 @@ import { type HeldSession, holdSession } from './coordination/held-session.ts'
 import type { Held, LockOptions } from './coordination/lock.ts'
 import { type Acl, makeAcl } from './endpoints/acl.ts'
 import { type Agent, makeAgent, type ServiceDefinition } from './endpoints/agent.ts'
+import { type Callers, makeCallers } from './endpoints/callers.ts'
 import { type Catalog, makeCatalog } from './endpoints/catalog.ts'
 import { type ConfigEntries, makeConfigEntries } from './endpoints/config.ts'
 import { type Mesh, makeMesh } from './endpoints/connect.ts'
@@ -51,6 +52,7 @@ export interface Consul {
   health: Health
   /** What has happened to services and nodes. A Proconsul extension. */
   history: History
+  callers: Callers
   agent: Agent
   /** Runs a watch until its signal aborts (see `parseWatch`). */
   watch(plan: WatchPlan, run: WatchRun): Promise<void>
@@ -118,6 +120,7 @@ export function makeConsul(options: ClientOptions = {}, routes?: AgentRoute[]): 
     drains: makeDrains(caller),
     health,
     history: makeHistory(caller),
+    callers: makeCallers(caller),
     agent,
     watch: (plan, run) => runWatch(caller, plan, run),
     session,

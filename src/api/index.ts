@@ -83,6 +83,15 @@ export type {
   ServiceDefinition,
 } from './endpoints/agent.ts'
 export type {
+  Callers,
+  CallersSubject,
+  CallerUse,
+  CallerUses,
+  UnseenToken,
+  UnseenTokens,
+  UseGap,
+} from './endpoints/callers.ts'
+export type {
   Catalog,
   CatalogCheck,
   CatalogDeregistration,

@@ -141,6 +141,8 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
       before: '9',
       limit: 1,
     }),
+  'callers.list': ({ callers }) => callers.list({ service: 's', key: 'k', accessor: 'a' }),
+  'callers.tokensNotSeen': ({ callers }) => callers.tokensNotSeen('90d'),
   'history.status': ({ history }) => history.status(),
   'history.testNotification': ({ history }) => history.testNotification('ops'),
   'drains.start': ({ drains }) => drains.start({ Node: 'n', Reason: 'r' }),

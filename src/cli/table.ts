@@ -48,6 +48,7 @@ const event = () => import('./commands/event.ts')
 const exec = () => import('./commands/exec.ts')
 const forceLeave = () => import('./commands/force-leave.ts')
 const help = () => import('./commands/help.ts')
+const callers = () => import('./commands/callers.ts')
 const history = () => import('./commands/history.ts')
 const info = () => import('./commands/info.ts')
 const intention = () => import('./commands/intention.ts')
@@ -143,6 +144,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'acl translate-rules': { synopsis: 'Convert legacy rules (removed in Consul 1.11)', module: acl },
   agent: { synopsis: 'Runs a Consul agent', module: agent },
   apply: { synopsis: 'Make the cluster match a directory', module: apply },
+  callers: { synopsis: 'Show who has used a service, keys or a token', module: callers },
   catalog: { synopsis: 'Interact with the catalog', module: catalog },
   'catalog datacenters': { synopsis: 'List datacenters, nearest first', module: catalog },
   'catalog monitors': { synopsis: 'List who checks services without an agent, and when', module: agentless },

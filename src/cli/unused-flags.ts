@@ -12,7 +12,7 @@ const OWN_COMMANDS = [
   ...['containers', 'diff', 'dns', 'doctor', 'drain', 'export', 'history', 'kv diff', 'kv history', 'kv purge'],
   ...['kv restore', 'kv retention', 'migrate', 'notify', 'operator agentless', 'operator autopilot dismiss'],
   ...['operator raft skip-entry', 'operator replicas', 'operator top', 'restart', 'services heartbeat'],
-  ...['services list', 'session', 'snapshot decrypt', 'snapshot serve', 'status', 'wait'],
+  ...['services list', 'session', 'snapshot decrypt', 'snapshot serve', 'status', 'wait', 'callers'],
 ]
 
 /** Those that let any server answer with `-stale`. The others write, or ask the leader or the agent. */

@@ -15,6 +15,7 @@ import type { Random } from '../base/random.ts'
 import type { Instant, Millis, WallMs } from '../base/text/units.ts'
 import type { DenialSink } from '../model/acl/denial-sink.ts'
 import type { Probe, ProbeCredentials, ProbeResult } from '../model/catalog/check-settings.ts'
+import type { UseSink } from '../model/cluster/use-sink.ts'
 import type { GzipStreams } from '../wire/archive/gzip.ts'
 import type { Paths } from './net/paths.ts'
 import type { Memory } from './process/memory.ts'
@@ -471,6 +472,8 @@ export interface Host {
   callers?: Callers | undefined
   /** Where the refusals of ACLs are recorded. Absent without ACLs. */
   denials?: DenialSink | undefined
+  /** Where reads are noted for the record of use. */
+  uses?: UseSink | undefined
   log: Log
   /** The metrics registry of this host. */
   metrics: Metrics

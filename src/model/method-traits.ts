@@ -326,6 +326,11 @@ const HANDLERS = {
   'Agentless.Status': { ...LEADER_READ, retry: 'repeatable' },
   'AutoConfig.InitialConfiguration': { ...LEADER_READ, size: 'small' },
   'AutoEncrypt.Sign': { ...SINGLE_ATTEMPT, size: 'small' },
+  'Callers.List': { ...LOCAL_READ, retry: 'repeatable', actsForAll: true },
+  'Callers.Merge': { ...LOCAL_READ, rate: 'exempt' },
+  'Callers.NotSeen': { ...LOCAL_READ, retry: 'repeatable', actsForAll: true },
+  // No request causes a report, so it must not use up their rate.
+  'Callers.Report': { ...LOCAL_READ, rate: 'exempt' },
   'Catalog.ListDatacenters': { ...LOCAL_READ, retry: 'hedged', size: 'small' },
   'ConnectCA.ConfigurationSet': SINGLE_ATTEMPT,
   // A late copy only uses up a serial number, for a certificate that nobody receives.

@@ -18,6 +18,7 @@ import type { EventMethods } from './cluster/event.ts'
 import type { KeyringMethods } from './cluster/keyring.ts'
 import type { OperatorMethods } from './cluster/operator.ts'
 import type { StatusMethods } from './cluster/status.ts'
+import type { UseMethods } from './cluster/use.ts'
 import type { ConfigEntryMethods } from './config-entries/config-entry.ts'
 import type { KVHistoryMethods } from './kv/history.ts'
 import type { KVMethods } from './kv/kv.ts'
@@ -61,6 +62,7 @@ export interface Methods
     KeyringMethods,
     CoordinateMethods,
     OperatorMethods,
+    UseMethods,
     EnrollmentMethods,
     TxnMethods,
     PreparedQueryMethods,

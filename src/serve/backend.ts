@@ -26,6 +26,7 @@ import type { Member } from '../model/cluster/member.ts'
 import type { RestartRequest, RestartStatus } from '../model/cluster/restart.ts'
 import type { SnapshotCaller } from '../model/cluster/snapshot.ts'
 import type { TopQuery, TopReport } from '../model/cluster/top.ts'
+import type { UseSink } from '../model/cluster/use-sink.ts'
 import type { IssuedCert } from '../model/mesh/connect-ca.ts'
 import type { PortRange } from '../model/mesh/sidecar.ts'
 import type {
@@ -177,6 +178,8 @@ export interface Self {
   top(query: TopQuery): Promise<TopReport>
   /** What ACLs have refused here. Rejects unless the query's token has `agent:read` on this agent. */
   denials(query: DenialsQuery): Promise<AclDenials>
+  /** Brings the record of use up to date with what this agent has served. Never rejects, and waits only briefly. */
+  reportUse(): Promise<void>
   /** What this agent and the servers observe about themselves. */
   diagnostics: Diagnostician
   /** Sections of `consul info`. */
@@ -248,6 +251,8 @@ export interface RpcBackend extends Caller {
   callers?: Callers | undefined
   /** Where the refusals of ACLs are recorded. */
   denials?: DenialSink | undefined
+  /** Where reads are noted for the record of use. */
+  uses?: UseSink | undefined
   /** Reads through the agent cache. Rejects like `call`. */
   cached<M extends CachedMethod>(method: M, args: Args<M>, context?: CallContext): Promise<CachedReply<M>>
   /** The synchronous part of `cached`. @returns undefined unless the cache has a result that may be served */

@@ -20,6 +20,7 @@ import {
 import { type Answer, type DnsReply, type DnsRequest, type Query, resolve, type Zone } from '../core/dns/resolve.ts'
 import type { Resolution, ResolverEnv } from '../core/dns/task.ts'
 import type { Scheduler } from '../host/scheduler.ts'
+import type { UseSink } from '../model/cluster/use-sink.ts'
 import { ConsulError } from '../model/errors.ts'
 import type { CallContext, CancelSignal, Reply } from '../model/rpc.ts'
 import { decodeMessage, encodeMessage } from '../wire/dns/dns.ts'
@@ -81,9 +82,12 @@ export class DnsReads {
   readonly #staleReplies: Instrument
   readonly #scheduler: Scheduler
   readonly #datacenters: KnownDatacenters
+  readonly #uses: UseSink | undefined
   #waiting = 0
 
-  constructor(backend: RpcBackend, options: DnsOptions) {
+  /** @param uses absent for lookups that are no use of a service, such as an explanation */
+  constructor(backend: RpcBackend, options: DnsOptions, uses?: UseSink) {
+    this.#uses = uses
     this.#backend = backend
     this.#options = options
     this.#scheduler = backend.scheduler
@@ -116,7 +120,7 @@ export class DnsReads {
         continue
       }
       if (reply !== undefined) {
-        this.#countStale(rpc, reply)
+        this.#count(lookup, rpc, reply)
         step = resolution.next(reply)
       } else if (this.#waiting < DNS_WAITING_MAX) return this.#runLater(lookup, resolution, rpc)
       else {
@@ -190,9 +194,10 @@ export class DnsReads {
     return { ...args, MaxAge: this.#options.cache!.MaxAge }
   }
 
-  /** Counts replies that were stale but within `max_stale`. */
-  #countStale(rpc: DnsRequest, reply: DnsReply): void {
+  /** Notes the use, and counts replies that were stale but within `max_stale`. */
+  #count({ query }: Lookup, rpc: DnsRequest, reply: DnsReply): void {
     if (rpc.method === 'Recurse' || typeof reply === 'string' || !('LastContact' in reply)) return
+    this.#uses?.replied('dns', query.clientIp ?? '', rpc.method, rpc.args, reply as RpcReply)
     const { LastContact } = reply
     if (LastContact > STALE_NANOS_MIN && LastContact <= this.#options.zone.maxStaleMs * NANOS_PER_MS)
       this.#staleReplies.add(1)
@@ -209,7 +214,7 @@ export class DnsReads {
           if (rpc === undefined) await this.#scheduler.turn('requests')
           else {
             reply = await this.#fetchReply(lookup, rpc, { activity })
-            this.#countStale(rpc, reply)
+            this.#count(lookup, rpc, reply)
           }
         } catch (error) {
           failure = error

@@ -53,7 +53,7 @@ const CLEARED_ON_REFUSAL = FLAG.authoritative | FLAG.zero | 0xf
 export function makeDns(backend: RpcBackend, options: DnsOptions): Dns {
   const env = { random: backend.random, measure: measureMessage, unixTime: 0 }
   const contain = containment({ now: () => backend.now(), metrics: backend.registry }, backend.log)
-  const reads = new DnsReads(backend, options)
+  const reads = new DnsReads(backend, options, backend.uses)
   const log = backend.log.named('dns')
   const detectDenial = denialDetector(backend, options.reportDenial)
   const names = backend.registry.sample('dns.domain_query', { node: backend.self.nodeName })

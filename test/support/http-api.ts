@@ -290,6 +290,7 @@ function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
       report: () => Promise.reject(new ConsulError('refused', 'nothing is diagnosed here')),
       withServers: () => Promise.reject(new ConsulError('refused', 'nothing is diagnosed here')),
     },
+    reportUse: async () => {},
     denials: () => Promise.resolve({ Denials: [], Agents: [] }),
     top: () => Promise.reject(new ConsulError('refused', 'no callers are recorded here')),
     hostInfo: async () => ({ Memory: {}, CPU: [], Host: {}, Disk: {}, CollectionTime: 0, Errors: null }),

@@ -3,6 +3,7 @@
  * configuration is fixed from the start, so no discovery is needed.
  */
 
+import { UseRecorder } from '../../src/agent/use/recorder.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -196,6 +197,7 @@ function makeMember(
         reloads: makeReloads(host.log, undefined),
         registry,
         callers: new RecentCallers(host.date()),
+        uses: new UseRecorder(host, config.datacenter),
         stopAgent: () => {},
       })
       running.opened()

@@ -41,6 +41,7 @@ function frozenSelf({ config, host }: FrozenDeps): Self {
   return {
     nodeName: config.nodeName,
     nodeId: '',
+    reportUse: async () => {},
     datacenter: config.datacenter,
     advertiseAddress: config.advertiseAddr,
     dev: false,

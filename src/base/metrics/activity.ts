@@ -19,6 +19,8 @@ export interface Activity {
   readonly source?: string
   /** Called each time that the activity ends. */
   addTime?(ms: Millis): void
+  /** Set for a watch: tells the record of use what it is still reading. */
+  noteReads?: (() => void) | undefined
 }
 
 let current: Activity | undefined

@@ -16,11 +16,15 @@ const REMAINDER_ACCOUNTS_MAX = 1024
 /** The secrets that servers issue have 36 characters. */
 const TOKEN_CHARS_MAX = 128
 
+export type Watch = CallerKey & Pick<Activity, 'noteReads'>
+
 /** Where the requests of one thread are charged. */
 export interface Callers {
   account(method: string, address: string, token: string | null): Account
   /** The open blocking queries and streams. They are not evicted, so their count is exact. */
-  readonly watches: Set<CallerKey>
+  readonly watches: Set<Watch>
+  /** Tells the record of use of each request. */
+  onRequest?: ((caller: CallerKey) => void) | undefined
   /** Verifies a caller's token. Absent until the thread can resolve tokens. */
   identityOf?: ((token: string, activity: Activity) => Identity) | undefined
 }
@@ -30,6 +34,7 @@ export class CallerActivity implements Activity, CallerKey {
   readonly method: string
   readonly address: string
   token: string | null = null
+  noteReads: (() => void) | undefined
   readonly #port: number
   readonly #callers: Callers | undefined
   #account: Account | undefined
@@ -63,6 +68,7 @@ export class CallerActivity implements Activity, CallerKey {
     const account = this.#callers?.account(this.method, this.address, this.token)
     if (account === undefined) return
     this.#account = account
+    this.#callers!.onRequest?.(this)
     account.requests += 1
     account.mainMs += this.#earlyMs
     account.bytesIn += this.#earlyBytes
@@ -124,7 +130,8 @@ function remainderTables(): [named: UsageTable, byMethod: UsageTable] {
 
 /** An agent's record of its callers. */
 export class RecentCallers implements Callers {
-  readonly watches = new Set<CallerKey>()
+  readonly watches = new Set<Watch>()
+  onRequest: Callers['onRequest']
   identityOf: Callers['identityOf']
   /** The start of the record. */
   since: WallMs

@@ -28,10 +28,14 @@ export const TOKEN_FIELDS = [
 ] as Fields<AclToken>
 const LISTED_FIELDS = [
   ...[...HEAD, ...GRANTS, 'Local', 'AuthMethod?', 'ExpirationTime?', 'CreateTime', 'Hash', ...TENANCY],
-] as Fields<AclTokenListed>
+  'NotSeenSince?',
+] as Fields<ShownToken>
+
+/** `token list -not-seen` adds the field. */
+type ShownToken = AclTokenListed & { NotSeenSince?: string }
 
 /** The token's fields, without its policies, roles and identities. */
-export function tokenHead(token: AclTokenListed, meta?: boolean): string {
+export function tokenHead(token: ShownToken, meta?: boolean): string {
   const { AccessorID, SecretID, Description, Local, AuthMethod, CreateTime, ExpirationTime } = token
   const expires = ExpirationTime !== undefined && !ZERO_TIME.test(ExpirationTime)
   const rows: Row[] = [
@@ -44,6 +48,7 @@ export function tokenHead(token: AclTokenListed, meta?: boolean): string {
     ...(AuthMethod ? [['Auth Method', `${AuthMethod} (Namespace: )`] as Row] : []),
     ['Create Time', formatGoTime(CreateTime)],
     ...(expires ? [['Expiration Time', formatGoTime(ExpirationTime)] as Row] : []),
+    ...(token.NotSeenSince ? [['Not Seen Since', formatGoTime(token.NotSeenSince)] as Row] : []),
     ...metaRows(meta, token),
   ]
   return labelled(rows, WIDTH)
@@ -62,7 +67,7 @@ export function showToken(io: Io, flags: OutputFlags, token: AclToken): number {
   )
 }
 
-export function showTokens(io: Io, flags: OutputFlags, tokens: AclTokenListed[]): number {
+export function showTokens(io: Io, flags: OutputFlags, tokens: ShownToken[]): number {
   return show(
     io,
     flags,

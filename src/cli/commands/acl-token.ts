@@ -1,6 +1,7 @@
 /** `consul acl token`: manages ACL tokens. The `update` subcommand is in acl-token-update.ts. */
 
 import { quoteGo } from '../../base/go/quote.ts'
+import { parseAge } from '../../base/time/age.ts'
 import { CommandError, runWithAgent, withContext } from '../acl/errors.ts'
 import { showExpanded } from '../acl/expanded-text.ts'
 import { grantFlags, nodeIdentities, policyLinks, roleLinks, serviceIdentities } from '../acl/grants.ts'
@@ -8,8 +9,10 @@ import { tokenAccessor } from '../acl/ids.ts'
 import { TEMPLATED_FLAGS, templatedPolicies, VAR_FLAG } from '../acl/templated.ts'
 import { accessorFlags, accessorFromFlags, ROLE_FLAGS, TOKEN_META } from '../acl/token-flags.ts'
 import { showToken, showTokens } from '../acl/token-text.ts'
-import { command, group } from '../command.ts'
-import { boolFlag, durationFlag, FORMAT, stringFlag } from '../flag-kinds.ts'
+import { reportTokenUse } from '../acl/token-use.ts'
+import { tokensNotSeen } from '../acl/tokens-not-seen.ts'
+import { command, fail, group } from '../command.ts'
+import { boolFlag, durationFlag, FORMAT, namedFlag, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { update } from './acl-token-update.ts'
 
@@ -81,13 +84,29 @@ const clone = command({
 
 const list = command({
   usage: 'consul acl token list [options]',
-  about: 'Lists all tokens.',
-  flags: [...ALL_HTTP_FLAGS, FORMAT, TOKEN_META],
-  run: (io, flags) =>
-    runWithAgent(io, flags, async ({ acl }) => {
-      const found = acl.tokens.list({ stale: flags.stale })
-      return showTokens(io, flags, (await withContext('Failed to retrieve the token list', found)).value)
-    }),
+  about: `Lists all tokens, or with -not-seen the candidates for deletion:
+
+    $ consul acl token list -not-seen=2160h`,
+  flags: [
+    ...ALL_HTTP_FLAGS,
+    FORMAT,
+    TOKEN_META,
+    namedFlag(
+      'not-seen',
+      'duration',
+      'List only the tokens that were neither used nor stored anywhere for this long, such as 2160h or 90d. Standard error names what the record of use could not see.',
+    ),
+  ],
+  async run(io, flags) {
+    const age = flags['not-seen']
+    const forMs = age === undefined ? undefined : Math.ceil(parseAge(age) ?? 0)
+    if (forMs === 0) return fail(io, `Invalid -not-seen ${quoteGo(age!)}: expected a duration such as 2160h or 90d`)
+    return runWithAgent(io, flags, async (consul) => {
+      const found = consul.acl.tokens.list({ stale: flags.stale })
+      const { value: tokens } = await withContext('Failed to retrieve the token list', found)
+      return showTokens(io, flags, forMs === undefined ? tokens : await tokensNotSeen(io, consul, tokens, forMs))
+    })
+  },
 })
 
 const read = command({
@@ -125,13 +144,14 @@ const read = command({
 
 const remove = command({
   usage: 'consul acl token delete [options] -accessor-id TOKEN',
-  about: 'Deletes a token.',
+  about: 'Deletes a token. Standard error says where it is stored and what has used it lately.',
   flags: [...ALL_HTTP_FLAGS, ...accessorFlags('delete')],
   async run(io, flags) {
     const prefix = accessorFromFlags(io, flags, 'Must specify the -accessor-id parameter')
     if (prefix === undefined) return 1
     return runWithAgent(io, flags, async (consul) => {
       const accessor = await withContext('Error determining token ID', tokenAccessor(consul, prefix))
+      await reportTokenUse(io, consul, accessor)
       await withContext(`Error deleting token ${quoteGo(accessor)}`, consul.acl.tokens.delete(accessor))
       io.out(`Token ${quoteGo(accessor)} deleted successfully`)
       return 0

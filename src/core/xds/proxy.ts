@@ -47,6 +47,8 @@ export interface ProxyConfig {
   /** Filter configurations that are sent apart from their listeners (ECDS). */
   filters: TypedExtensionConfig[]
   endpoints: Map<string, Derivation<CatalogReader, ClusterLoadAssignment>>
+  /** The services of this datacenter to which it routes, for the record of use. */
+  routedServices: Set<string>
   secrets: Map<string, Derivation<ProxyReader, Secret>>
   /** For extensions; not sent to Envoy. */
   upstreams: ProxyUpstream[]
@@ -73,6 +75,7 @@ export function emptyConfig(): ProxyConfig {
     routes: [],
     filters: [],
     endpoints: new Map(),
+    routedServices: new Set(),
     secrets: new Map(),
     upstreams: [],
   }

@@ -8,6 +8,7 @@
  *   write-senders                   whose writes the next process must fence off (agent/dispatch/writes)
  *   discovery/                      a client agent's last known answers, if it is set to keep them
  *   history/                        a server's history of the catalog (agent/server/history)
+ *   callers/                        a server's record of use (agent/server/use)
  *   raft/log/                       the Raft log (log/log.ts)
  *   raft/snapshots/NAME/            state snapshots (snapshots.ts)
  *   before-OCCASION/                states from before a rebuild, restore and the like (agent/raft/state-copies.ts)

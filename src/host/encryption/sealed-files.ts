@@ -14,9 +14,10 @@ export const MAGIC = Buffer.from('PCSEALED')
 
 /**
  * Files with secrets: registrations, which include tokens, and the agent's own tokens, certificates and gossip keys.
- * Also the last known answers and the history, which are catalog data, and the IDs under which the agent sends writes.
+ * Also the last known answers, the history and the record of use, which are catalog data, and the IDs under which the
+ * agent sends writes.
  */
-const FOLDERS = ['services', 'services/configs', 'checks', 'checks/state', 'discovery', 'history']
+const FOLDERS = ['services', 'services/configs', 'checks', 'checks/state', 'discovery', 'history', 'callers']
 const NAMES = [
   'acl-tokens.json',
   'auto-config.json',

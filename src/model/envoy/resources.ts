@@ -17,6 +17,8 @@ export interface EncodedResource {
 export type ResourceSet = Readonly<Record<ResourceType, ReadonlyMap<string, EncodedResource>>> & {
   /** Its clusters, listeners and routes lack a required extension or an override, and must not be sent. */
   readonly isFallback?: boolean
+  /** The services of this datacenter to which the proxy routes. */
+  readonly routedServices?: ReadonlySet<string> | undefined
 }
 
 /** The hex digits of a hash in a version. Consul's versions have twice as many. */

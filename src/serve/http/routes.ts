@@ -1,4 +1,5 @@
 /** The route table: Consul's endpoints (agent/http_register.go) and a few of our own, from their declarations. */
+
 import { ACL_ENDPOINTS, INTERNAL_ACL_ENDPOINTS } from './endpoints/acl/routes.ts'
 import {
   FEATURES_ENDPOINT,
@@ -22,6 +23,7 @@ import {
   PEERING_ENDPOINTS,
   VIRTUAL_IP_ENDPOINTS,
 } from './endpoints/mesh/routes.ts'
+import { USE_ENDPOINTS } from './endpoints/operator/callers.ts'
 import { OPERATOR_ENDPOINTS, SNAPSHOT_ENDPOINTS, STATUS_ENDPOINTS } from './endpoints/operator/routes.ts'
 import { UI_ENDPOINTS } from './endpoints/ui/routes.ts'
 import { type Route, toRoute } from './framework/endpoint.ts'
@@ -56,4 +58,5 @@ export const ROUTES: readonly Route[] = [
   FEATURES_ENDPOINT,
   openApiEndpoint(() => ROUTES),
   ...TXN_ENDPOINTS,
+  ...USE_ENDPOINTS,
 ].map(toRoute)

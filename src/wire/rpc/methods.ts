@@ -160,6 +160,7 @@ import {
 import { session, sessionRequest } from '../structs/session.ts'
 import { topReport, topRequest } from '../structs/top.ts'
 import { txnArgs, txnReadRequest, txnReadResponse, txnResponse } from '../structs/txn.ts'
+import { USE_CODECS } from '../structs/use.ts'
 import { assignVirtualIpsRequest, assignVirtualIpsResponse, virtualIpRequest } from '../structs/virtual-ip.ts'
 import { AGENTLESS_CODECS } from './agentless.ts'
 import type { GrpcOnlyMethod } from './grpc-methods.ts'
@@ -312,6 +313,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   ...SHARED_NODE_CODECS,
   ...DRAIN_CODECS,
   ...HISTORY_CODECS,
+  ...USE_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },

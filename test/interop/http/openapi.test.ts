@@ -208,6 +208,7 @@ const NOT_COVERED = [
   ...['GET /v1/operator/features', 'GET /v1/operator/feature/{gate}', 'PUT /v1/operator/feature/{gate}'],
   ...['GET /v1/imported-services', 'GET /v1/internal/rpc/methods'],
   ...['PUT /v1/catalog/renew/{check}', 'GET /v1/catalog/monitors', 'GET /v1/operator/agentless'],
+  ...['GET /v1/callers', 'GET /v1/acl/tokens/not-seen'],
   ...['GET /v1/acl/denials', 'GET /v1/agent/denials'],
   ...['GET /v1/operator/top', 'GET /v1/agent/top', 'GET /v1/agent/diagnostics', 'GET /v1/agent/dns/explain'],
   'GET /v1/agent/conditional-tags',

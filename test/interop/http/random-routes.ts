@@ -11,7 +11,7 @@ import type { Request } from '../harness/request-table.ts'
 /** Routes of later Consul versions are left out. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
-    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(conditional-tags|diagnostics|restart|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|(acl|agent)\/denials|kv-|history|operator\/(history|notify-test)|drains)/.test(
+    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(conditional-tags|diagnostics|restart|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|(acl|agent)\/denials|kv-|history|operator\/(history|notify-test)|drains|callers|acl\/tokens\/not-seen)/.test(
       pattern,
     ),
 )
@@ -60,6 +60,8 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/operator/replicas': "is Proconsul's own",
   'PUT /v1/operator/replicas/compare': "is Proconsul's own",
   'PUT /v1/operator/replicas/rebuild': "is Proconsul's own",
+  'GET /v1/callers': "is Proconsul's own",
+  'GET /v1/acl/tokens/not-seen': "is Proconsul's own",
   'GET /v1/history': "is Proconsul's own",
   'GET /v1/operator/history': "is Proconsul's own",
   'POST /v1/operator/notify-test/': "is Proconsul's own",

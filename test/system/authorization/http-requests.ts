@@ -178,6 +178,10 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
     body: { ...i.pick([{ Node: i.node() }, { ServiceName: i.service() }]), Reason: 'test', DryRun: true },
   }),
   'GET /v1/operator/history': () => ({}),
+  'GET /v1/callers': (i) => ({
+    query: i.pick<Record<string, string>>([{ service: i.service() }, { key: i.key() }, { accessor: OTHER_ACCESSOR }]),
+  }),
+  'GET /v1/acl/tokens/not-seen': () => ({ query: { for: '1h' } }),
   'GET /v1/history': (i) => ({ query: maybe(i, 'service', i.service()) }),
   'POST /v1/operator/notify-test/': () => ({ rest: 'none' }),
   'GET /v1/drains': (i) => ({ query: maybe(i, 'node', i.node()) }),

@@ -315,6 +315,17 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Operator.SetFeatureGate': () => ({ Name: 'consul-ai', Enabled: false, CAS: 0 }),
   'Internal.EnabledGates': none,
   'Operator.Diagnose': () => ({ From: '', Brief: true }),
+  'Callers.List': (i) => ({
+    Local: false,
+    ...i.pick([
+      { Of: 'service', Name: i.service() },
+      { Of: 'key', Name: i.key() },
+      { Of: 'accessor', Name: OTHER_ACCESSOR },
+    ] as const),
+  }),
+  'Callers.Merge': () => ({ Epoch: '', Rows: [], Notes: [] }),
+  'Callers.NotSeen': () => ({ Local: false, ForMs: 3_600_000, Accessors: [] }),
+  'Callers.Report': (i) => ({ Node: i.node(), Uses: [], IsFirst: false, HasDropped: false }),
   'Operator.Denials': () => ({ Accessor: '', Local: false }),
   'Operator.Top': () => ({ GroupBy: ['method'], Sort: 'time', Limit: 1, Node: '', Local: false }),
   'Operator.Usage': none,

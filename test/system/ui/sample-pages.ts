@@ -5,6 +5,7 @@ export const SAMPLE_PAGES: readonly (readonly [path: string, shown: string])[] =
   ['services', 'payments'],
   ['services/checkout/instances', 'checkout-3'],
   ['services/checkout/instances/app-4/checkout-3/health-checks', 'no connection to payments'],
+  ['services/checkout/callers', 'seen since'],
   ['services/api/topology', 'checkout'],
   ['services/api/intentions', 'reviews'],
   ['services/api/routing', '/search'],
@@ -17,6 +18,7 @@ export const SAMPLE_PAGES: readonly (readonly [path: string, shown: string])[] =
   ['kv/shop/', 'settings.yaml'],
   ['kv/shop/settings.yaml/edit', 'currency'],
   ['kv/shop/settings.yaml/edit?tab=history', 'retries'],
+  ['kv/shop/settings.yaml/edit?tab=callers', 'seen since'],
   ['kv/shop/?tab=deleted', 'banner'],
   ['kv/shop/create', 'Value'],
   ['queries', 'nearest-redis'],
@@ -40,6 +42,7 @@ export const SAMPLE_PAGES: readonly (readonly [path: string, shown: string])[] =
   ['acls/auth-methods/ci/binding-rules/create', 'Selector'],
   ['acls/tokens/:token/permissions', 'deploy/web/'],
   ['acls/tokens/:token/denials', 'No denials on'],
+  ['acls/tokens/:token/callers', 'seen since'],
   ['acls/explain', 'global-management'],
   ['nowhere', 'No page has this address'],
 ]

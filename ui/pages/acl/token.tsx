@@ -1,4 +1,5 @@
 /** The page of a token: its IDs, its form, and the tabs of its permissions and denials. */
+
 import { CopyPlus, LogIn } from 'lucide-preact'
 import { useLayoutEffect } from 'preact/hooks'
 import type { AclToken } from '../../../src/api/index.ts'
@@ -22,6 +23,7 @@ import { adopt, useOwnToken } from '../../login/identity.ts'
 import { usePermission } from '../../permissions.ts'
 import { navigate } from '../../router.ts'
 import { settings } from '../../settings.ts'
+import { Callers, callersTab } from '../callers/index.tsx'
 import { Denials } from './denials.tsx'
 import { DocumentForm, type Fields, useDocument } from './document-form.tsx'
 import { type GrantsDocument, HIDDEN, removesGrants } from './documents.ts'
@@ -44,7 +46,8 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
   const isAnonymous = id === ANONYMOUS_TOKEN_ID
   const isExplain = id !== undefined && rest[0] === 'permissions'
   const isDenials = id !== undefined && rest[0] === 'denials'
-  const isForm = !isExplain && !isDenials
+  const isCallers = id !== undefined && rest[0] === 'callers'
+  const isForm = !isExplain && !isDenials && !isCallers
   const denialsTab = {
     label: texts.denials.title,
     href: aclLink(datacenter, 'tokens', id ?? '', 'denials'),
@@ -71,6 +74,7 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
             { label: texts.details, href: linkTo(id), current: isForm },
             { label: texts.permissions, href: aclLink(datacenter, 'tokens', id, 'permissions'), current: isExplain },
             ...(settings.snapshot ? [] : [denialsTab]),
+            callersTab(aclLink(datacenter, 'tokens', id, 'callers'), isCallers),
           ]}
         />
       )}
@@ -79,6 +83,8 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
           <Explain datacenter={datacenter} accessor={id} />
           <EffectiveRules datacenter={datacenter} accessor={id} />
         </>
+      ) : isCallers ? (
+        <Callers datacenter={datacenter} of={{ accessor: id }} />
       ) : isDenials ? (
         <Denials datacenter={datacenter} accessor={id} />
       ) : (

@@ -23,6 +23,8 @@ import {
 import type { Live } from '../../live.ts'
 import { linkTo, type Route } from '../../router.ts'
 import { settings } from '../../settings.ts'
+import { Callers } from '../callers/index.tsx'
+import { useCallerTexts } from '../callers/texts.ts'
 import { HistoryLink } from '../history/link.tsx'
 import { SERVICE_TABS, type ServiceTabProps } from '../mesh/service-tabs.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
@@ -39,7 +41,17 @@ import { conditionOrStarting } from './starting.ts'
 import { useTexts } from './texts.ts'
 
 type MeshTab = keyof typeof SERVICE_TABS
-const TABS = ['instances', 'topology', 'upstreams', 'services', 'intentions', 'routing', 'dns', 'tags'] as const
+const TABS = [
+  'instances',
+  'topology',
+  'upstreams',
+  'services',
+  'intentions',
+  'routing',
+  'dns',
+  'tags',
+  'callers',
+] as const
 type Tab = (typeof TABS)[number]
 
 /** The servers' own service, which is never part of the mesh. */
@@ -107,6 +119,7 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
     routing: isPlain,
     dns: true,
     tags: true,
+    callers: isLocal && !settings.snapshot,
   }
   const mesh = instances.some(({ proxy }) => proxy)
     ? 'proxy'
@@ -135,7 +148,7 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
         tabs={TABS.map(
           (each) =>
             (offered[each] || each === tab) && {
-              label: texts.serviceTabs[each],
+              label: each === 'callers' ? useCallerTexts.current().title : texts.serviceTabs[each],
               href: serviceLink(datacenter, name, peer, each),
               current: each === tab,
               count: each === 'instances' ? instances.length || undefined : undefined,
@@ -150,6 +163,8 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
         tab !== 'tags' &&
         (!isLocal ? (
           <Notice>{texts.importedHelp}</Notice>
+        ) : tab === 'callers' ? (
+          <Callers datacenter={datacenter} of={{ service: name }} />
         ) : kind === undefined ? (
           <Loading />
         ) : (

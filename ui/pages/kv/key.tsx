@@ -1,4 +1,5 @@
 /** A key: its editor, its details and lock, and its history. */
+
 import { FileQuestionMark, Info, Lock, Timer } from 'lucide-preact'
 import { useContext, useEffect, useRef, useState } from 'preact/hooks'
 import type { KVPair } from '../../../src/api/index.ts'
@@ -21,6 +22,7 @@ import { usePermission } from '../../permissions.ts'
 import { navigate } from '../../router.ts'
 import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
+import { Callers, callersTab } from '../callers/index.tsx'
 import { linkToEntry, linkToKey } from '../kv-links.ts'
 import { kvAgent } from './agent.ts'
 import { deleteQuestion, offerUndo } from './deletion.tsx'
@@ -39,12 +41,13 @@ export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
   const common = useCommonTexts()
   const { query } = useContext(RouteContext)
   const isHistoryTab = query.get('tab') === 'history'
+  const isCallersTab = query.get('tab') === 'callers'
   const [isCreating, setCreating] = useState(query.has('edit'))
   const mayWrite = usePermission(datacenter, 'key', 'write', name)
   const history = useHistoryState(datacenter, name)
   const draft = useDraft<KVPair, KeyDraft>({
     // Leaving the tab discards the draft, as the warning before it says.
-    id: String(isHistoryTab),
+    id: String(isHistoryTab || isCallersTab),
     live: useLive(kvUrl(datacenter, name)),
     draftOf,
     textOf,
@@ -60,7 +63,12 @@ export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
   })
   const pair = draft.latest
   const hasEarlier = useExists(datacenter, earlier)
-  useOtherMeaning({ datacenter, name }, pair, hasEarlier ? earlier : undefined, !isCreating && !isHistoryTab)
+  useOtherMeaning(
+    { datacenter, name },
+    pair,
+    hasEarlier ? earlier : undefined,
+    !isCreating && !isHistoryTab && !isCallersTab,
+  )
 
   const historyLink = linkToEntry(datacenter, name, { tab: 'history' })
   const missing = (
@@ -99,11 +107,14 @@ export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
       <Tabs
         label={texts.key}
         tabs={[
-          { label: texts.edit, href: linkToEntry(datacenter, name), current: !isHistoryTab },
+          { label: texts.edit, href: linkToEntry(datacenter, name), current: !isHistoryTab && !isCallersTab },
           { label: texts.history, href: historyLink, current: isHistoryTab },
+          callersTab(linkToEntry(datacenter, name, { tab: 'callers' }), isCallersTab),
         ]}
       />
-      {isHistoryTab ? (
+      {isCallersTab ? (
+        <Callers datacenter={datacenter} of={{ key: name }} />
+      ) : isHistoryTab ? (
         <KeyHistory datacenter={datacenter} name={name} state={history} mayWrite={mayWrite} />
       ) : (
         <div class={pair ? 'columns-aside kv-key' : undefined}>

@@ -44,6 +44,7 @@ export function* makePlan(readers: Readers, reader: ProxyReader, scope: TokenSco
     eachInSteps(derivations, (derivation) => readers.derived(scope, derivation, encode))
   return {
     isFallback: input.isFallback === true,
+    routedServices: config.routedServices,
     clusters: yield* encodeAll('clusters', config.clusters),
     listeners: yield* encodeAll('listeners', config.listeners),
     routes: yield* encodeAll('routes', config.routes),
@@ -66,6 +67,7 @@ export function* resolvePlan(plan: Plan, before: ResourceSet | undefined): Slice
     before && sameVersions(before[type], next) ? before[type] : next
   return {
     isFallback: plan.isFallback === true,
+    routedServices: plan.routedServices,
     secrets: keep('secrets', byName(secrets!)),
     clusters: keep('clusters', plan.clusters),
     endpoints: keep('endpoints', byName(endpoints!)),

@@ -37,7 +37,7 @@ export function startXds({
   const ipv6 = host.interfaces().some(({ family }) => family === 6)
   const configs = makeProxyConfigs({
     host,
-    backend,
+    backend: { ...backend, call: recordingQueries(backend) },
     resolveToken,
     ipv6,
     watchDefaultAllow,
@@ -53,4 +53,16 @@ export function startXds({
     isLocal: (id) => self.services().some(({ service }) => service.ID === id),
     limiter: clusterSize && new StreamLimiter(host, clusterSize, log),
   })
+}
+
+/** Only the result of a prepared query names the service of such an upstream. Proxies share it, so it is the agent's. */
+function recordingQueries(backend: Backend): Backend['call'] {
+  return (method, args, context) => {
+    const reply = backend.call(method, args, context)
+    if (method !== 'PreparedQuery.Execute') return reply
+    return reply.then((found) => {
+      backend.uses?.replied('proxy', backend.self.advertiseAddress, method, args, found)
+      return found
+    })
+  }
 }

@@ -43,7 +43,7 @@ const OVERLOADED = new GrpcError(
 )
 
 export interface StreamDeps {
-  host: Pick<Host, 'now' | 'scheduler' | 'wake' | 'random' | 'metrics'>
+  host: Pick<Host, 'now' | 'scheduler' | 'wake' | 'random' | 'metrics' | 'uses'>
   log: Log
   resolveToken: ResolveToken
   configs: ProxyConfigs
@@ -83,6 +83,7 @@ export class AdsStream implements CallListener {
     this.#call = call
     this.#deps = deps
     this.#openedAt = deps.host.now()
+    if (call.activity !== undefined) call.activity.noteReads = () => this.#recordUse()
     this.#stopToken = watchToken(deps.host, deps.resolveToken, call.token, {
       resolved: guarded((authorizer, provisional) => this.#onPermissions(authorizer, provisional), this.#fail),
       suspended: () => {
@@ -219,12 +220,19 @@ export class AdsStream implements CallListener {
     const { host, throttle, startTime } = this.#deps
     const before = this.#latest
     this.#latest = resources
+    if (before?.routedServices !== resources.routedServices) this.#recordUse()
     if (before === undefined) startTime.add(host.now() - this.#openedAt)
     if (RESOURCE_TYPES.every((type) => type === 'endpoints' || before?.[type] === resources[type])) {
       return throttle.run(this.#applyLatest)
     }
     throttle.cancel(this.#applyLatest)
     this.#applyLatest()
+  }
+
+  #recordUse(): void {
+    const { activity, token } = this.#call
+    for (const service of this.#latest?.routedServices ?? [])
+      this.#deps.host.uses?.follows('proxy', activity?.address ?? '', token, service)
   }
 
   readonly #fail = (error: unknown): void => this.#end(statusOf(error))

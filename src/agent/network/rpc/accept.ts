@@ -102,7 +102,7 @@ export interface PortTls {
 }
 
 export interface ServerPortDeps {
-  host: Pick<Host, 'now' | 'wake' | 'soon' | 'scheduler' | 'listen' | 'metrics' | 'callers' | 'denials'>
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'scheduler' | 'listen' | 'metrics' | 'callers' | 'denials' | 'uses'>
   bind: Address
   caller: PortCaller
   /** Serves agents that have no certificate yet. If absent, they are rejected. */
@@ -213,7 +213,7 @@ class ProtocolSwitch {
   readonly snapshots = new Set<Conn>()
   readonly #deps: SwitchDeps
   /** What the calls of all connections share. */
-  readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder' | 'callers' | 'denials' | 'host'>
+  readonly #calls: Pick<CallsDeps, 'log' | 'meters' | 'contain' | 'encoder' | 'callers' | 'denials' | 'uses' | 'host'>
   readonly #validators = new Validators()
   readonly #transfers: Transfers
   readonly #scheduler: Scheduler
@@ -231,6 +231,7 @@ class ProtocolSwitch {
       host,
       callers: host.callers,
       denials: host.denials,
+      uses: host.uses,
     }
     this.#transfers = makeTransfers('RPC', reportLimit, afterOn(host), limits.transfers)
   }

@@ -20,6 +20,7 @@ import { actsOnTree, type DenialSink } from '../../../model/acl/denial-sink.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import { SERVER_OF_OTHER_CLUSTER } from '../../../model/cluster/join-remedy.ts'
 import type { ServerStats, WatchProbe } from '../../../model/cluster/status.ts'
+import type { UseSink } from '../../../model/cluster/use-sink.ts'
 import { ConsulError, ERRORS, isShuttingDown } from '../../../model/errors.ts'
 import { isRepeatable, traitsOf } from '../../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
@@ -82,6 +83,7 @@ export interface CallsDeps {
   encoder: ReplyEncoder
   callers?: Callers | undefined
   denials?: DenialSink | undefined
+  uses?: UseSink | undefined
   reportLimit?: ReportLimit
   /** If absent, conditional reads are answered in full. */
   validators?: Validators
@@ -284,14 +286,17 @@ export class CallServer implements DuplexHandler {
     const activity = this.#activity!
     startActivity(activity)
     activity.identify(Token)
-    const { caller, watches, reportLimit, denials } = this.#deps
+    const { caller, watches, reportLimit, denials, uses } = this.#deps
     if (MinQueryIndex && watches?.size === WATCHES_MAX) {
       reportLimit?.(WATCHES, { client: this.#duplex.from, max: WATCHES_MAX })
       return this.#fail(header, ERRORS['retry-elsewhere'].text)
     }
     this.#isTree = actsOnTree(args)
     const peeked = caller.peek(method, args)
-    if (peeked !== undefined) denials?.replied(activity, method, args, peeked)
+    if (peeked !== undefined) {
+      denials?.replied(activity, method, args, peeked)
+      uses?.replied('rpc', this.#address, method, args, peeked)
+    }
     this.#isWatch = Boolean(MinQueryIndex)
     if (peeked !== undefined && this.#respond(header, codec, peeked)) return
     this.#busy = true
@@ -299,6 +304,7 @@ export class CallServer implements DuplexHandler {
     if (peeked !== undefined) return
     if (this.#isWatch) {
       activity.beginWatch()
+      activity.noteReads = () => uses?.replied('rpc', this.#address, method, args, undefined)
       watches?.add(this)
     }
     const writeId = traitsOf(method).retry === 'identified' ? header.WriteId : undefined
@@ -306,6 +312,7 @@ export class CallServer implements DuplexHandler {
     caller.call(method, args, { signal: this.#signal(), activity, isRemote: true, age, writeId }).then(
       (reply) => {
         denials?.replied(activity, method, args, reply)
+        uses?.replied('rpc', this.#address, method, args, reply)
         this.#deliver(
           header,
           codec,

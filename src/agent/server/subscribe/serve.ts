@@ -84,7 +84,7 @@ interface Source {
 }
 
 export interface SubscribeDeps {
-  host: Pick<Host, 'now' | 'wake' | 'soon' | 'scheduler' | 'dial' | 'metrics'>
+  host: Pick<Host, 'now' | 'wake' | 'soon' | 'scheduler' | 'dial' | 'metrics' | 'uses'>
   config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout' | 'streaming'>
   store: Store
   replica: Pick<Replica, 'role' | 'status' | 'stalled' | 'onStalled' | 'isCaughtUp' | 'freshUntil' | 'awaitCommitsOf'>
@@ -218,6 +218,7 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
     const resolved = await resolveToken(token)
     if (stopped) throw STOPPING
     if (replica.stalled() !== undefined) throw BEHIND
+    recordUse(call, request)
     const subscriber = new Subscriber(call, scheduler, reportLimit)
     const since = Math.max(aclChanges.get(token) ?? 0, restoredAt() ?? 0)
     const access = {
@@ -246,6 +247,15 @@ export function serveSubscriptions(deps: SubscribeDeps): Subscriptions {
         subscriber.gone()
       },
     }
+  }
+
+  function recordUse({ activity }: FramedCall, request: SubscribeRequest): void {
+    const { Topic, Token } = request
+    if (activity === undefined || (Topic !== SERVICE_HEALTH && Topic !== SERVICE_HEALTH_CONNECT)) return
+    const { service, peer } = healthSubjectOf(Topic, request)
+    if (peer) return
+    activity.noteReads = () => host.uses?.follows('rpc', activity.address, Token, service)
+    activity.noteReads()
   }
 
   async function loadOptions() {

@@ -20,6 +20,7 @@ import { encodeWith } from '../../../wire/msgpack/msgpack.ts'
 import { methodCodec } from '../../../wire/rpc/methods.ts'
 import type { DenialRecorder } from '../../acl/denials/recorder.ts'
 import type { HttpsSettings } from '../../network/tls/tls.ts'
+import type { UseRecorder } from '../../use/recorder.ts'
 import { WORKER_SCRIPT } from './entry.ts'
 import type { FeedMessage, MainApi, Report, WorkerApi, WorkerData } from './protocol.ts'
 import { exportState, type ReplicatedState, type StateExport } from './state-copy.ts'
@@ -31,6 +32,7 @@ export interface MainServices {
   registry: Registry
   callers: RecentCallers
   denials?: Pick<DenialRecorder, 'record'> | undefined
+  uses?: Pick<UseRecorder, 'pending'> | undefined
   http: HttpHandler
   recurse: DnsOptions['forward']
   reportDenial: DnsOptions['reportDenial']
@@ -93,6 +95,7 @@ export class WorkerHandle {
       denials(rows) {
         for (const row of rows) main.denials?.record.add(row)
       },
+      uses: (taken) => main.uses?.pending.merge(taken),
       connectionClosed: (id) => this.#release(id),
     })
     this.exited = this.#thread.exited.then((error) => {

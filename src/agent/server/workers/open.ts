@@ -28,7 +28,7 @@ const WORKERS_MAX = 8
 const COLLECT_MS: Millis = 500
 
 export interface ReadWorkersDeps
-  extends Pick<PoolDeps, 'config' | 'nodeId' | 'host' | 'registry' | 'callers' | 'denials'> {
+  extends Pick<PoolDeps, 'config' | 'nodeId' | 'host' | 'registry' | 'callers' | 'denials' | 'uses'> {
   tokens: AgentTokens
   tls: Pick<AgentTls, 'httpsSettings'>
   reloads: { onReload: OnReload }

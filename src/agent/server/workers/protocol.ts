@@ -7,6 +7,7 @@ import type { CallerUsage } from '../../../base/metrics/usage-table.ts'
 import type { MetricsDelta } from '../../../base/metrics/worker-metrics.ts'
 import type { Index, Millis } from '../../../base/text/units.ts'
 import type { DenialRow } from '../../../core/acl/denials/record.ts'
+import type { TakenUses } from '../../../core/use/pending.ts'
 import type { KeptConnection } from '../../../host/net/kept-sockets.ts'
 import type { Subscription } from '../../../host/workers/broadcast.ts'
 import type { ChannelPort, StreamId } from '../../../host/workers/channel.ts'
@@ -85,6 +86,8 @@ export interface MainApi extends HttpRelayApi {
   callers(usage: CallerUsage[]): void
   /** What ACLs have refused since it was last passed on. */
   denials(rows: DenialRow[]): void
+  /** The uses that it has served since they were last passed on. */
+  uses(taken: TakenUses): void
   connectionClosed(id: number): void
 }
 

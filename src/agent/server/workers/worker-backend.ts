@@ -112,6 +112,7 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
     registry: host.metrics,
     callers: host.callers,
     denials: host.denials,
+    uses: host.uses,
     authorize: authorizeWith(resolveToken),
     resolveToken,
     tokens,

@@ -1,12 +1,13 @@
 /** A worker's callers. It passes their usage on to the main thread's record: when its table is full, and when asked. */
-import type { Callers, OpenWatches } from '../../../base/metrics/callers.ts'
-import { type Account, type CallerKey, type CallerUsage, UsageTable } from '../../../base/metrics/usage-table.ts'
+import type { Callers, OpenWatches, Watch } from '../../../base/metrics/callers.ts'
+import { type Account, type CallerUsage, UsageTable } from '../../../base/metrics/usage-table.ts'
 
 /** The main thread takes about a millisecond to add this many. */
 const ACCOUNTS_MAX = 512
 
 export class WorkerCallers implements Callers {
-  readonly watches = new Set<CallerKey>()
+  readonly watches = new Set<Watch>()
+  onRequest: Callers['onRequest']
   readonly #send: (usage: CallerUsage[]) => void
   readonly #table = new UsageTable(ACCOUNTS_MAX, (evicted) => this.#pass(evicted))
 

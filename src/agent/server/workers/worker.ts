@@ -27,6 +27,7 @@ import { DenialRecorder } from '../../acl/denials/recorder.ts'
 import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from '../../network/listener-options.ts'
 import { PendingQueries } from '../../network/pending-queries.ts'
 import { makeHandshakeLog } from '../../network/tls/handshake-log.ts'
+import { UseRecorder } from '../../use/recorder.ts'
 import type { HandedOver, MainApi, Report, WorkerApi, WorkerData } from './protocol.ts'
 import { closeAfter, isLocalRead, isMovable, ReadMeter } from './requests.ts'
 import { SharedStatus } from './shared-status.ts'
@@ -63,7 +64,10 @@ export async function runWorker(data: WorkerData): Promise<void> {
   const callers = new WorkerCallers((usage) => channel.notify('callers', usage))
   const baseHost = nodeHost(log)
   const denials = config.acl.enabled ? new DenialRecorder(baseHost) : undefined
-  const host = { ...baseHost, metrics, callers, denials }
+  const uses = new UseRecorder(baseHost, config.datacenter)
+  callers.onRequest = uses.requested
+  uses.onCrowded = () => baseHost.soon(flushCallers)
+  const host = { ...baseHost, metrics, callers, denials, uses }
   timeActivities()
   const status = new SharedStatus(host.now, data.status)
   const meter = new ReadMeter(host.now)
@@ -91,6 +95,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
       return report()
     },
     openWatches() {
+      uses.noteWatches(callers.watches)
       flushCallers()
       return callers.openWatches()
     },
@@ -172,6 +177,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
 
   function flushCallers(): void {
     callers.flush()
+    if (uses.pending.size > 0) channel.notify('uses', uses.pending.take())
     const rows = denials?.record.take() ?? []
     if (rows.length > 0) channel.notify('denials', rows)
   }

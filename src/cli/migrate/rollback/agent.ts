@@ -24,7 +24,7 @@ export function reasonOf(error: unknown): string {
 export async function checkAgent(
   consul: Consul,
   signal: AbortSignal,
-): Promise<{ findings: Finding[]; isClient: boolean }> {
+): Promise<{ findings: Finding[]; isClient: boolean; isServer?: boolean }> {
   const uses = new Uses(TESTED_CONSUL)
   const failures: Finding[] = []
   const check = <T>(subject: string, result: Promise<T>) =>
@@ -42,7 +42,7 @@ export async function checkAgent(
       saved.then(({ archive }) => scanSnapshot(archive, uses, signal)),
     )
   } else if (hasProxies) await check(PROXY_ENTRIES, addProxyEntries(consul, uses, signal))
-  return { findings: [...uses.findings(), ...failures], isClient }
+  return { findings: [...uses.findings(), ...failures], isClient, isServer: !isClient }
 }
 
 async function roleOf(consul: Consul, signal: AbortSignal): Promise<'server' | 'client'> {

@@ -286,6 +286,12 @@ function* withTombstones(txn: ReadTxn, prefix: string, known: Index): Slices<Ind
   return highestIndex
 }
 
+/** The index of the last write or known deletion below the prefix; 0 if there is neither. */
+export function* lastChangeUnder(txn: ReadTxn, prefix: string): Slices<Index> {
+  const { Index, Keys } = yield* kvKeysSlices(txn, prefix, '/')
+  return Keys?.length ? Index : yield* withTombstones(txn, prefix, 0)
+}
+
 function* listIndex(txn: ReadTxn, prefix: string, highest: Index): Slices<Index> {
   if (prefix === '') return kvTableIndex(txn)
   const highestIndex = yield* withTombstones(txn, prefix, highest)

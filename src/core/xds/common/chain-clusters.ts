@@ -175,6 +175,9 @@ export function addChainClusters(config: ProxyConfig, clusters: Iterable<ChainCl
     names.add(cluster.name)
     config.clusters.push(cluster)
     if (bundle) addPeerRootsSecret(config, bundle)
-    if (endpoints !== null) config.endpoints.set(endpoints.name, derivation(serviceEndpoints, endpoints))
+    if (endpoints === null) continue
+    config.endpoints.set(endpoints.name, derivation(serviceEndpoints, endpoints))
+    if (endpoints.peer === undefined && endpoints.datacenter === endpoints.localDatacenter)
+      config.routedServices.add(endpoints.service)
   }
 }

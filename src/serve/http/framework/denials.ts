@@ -42,9 +42,11 @@ export function recordFailure(exchange: RpcExchange, error: unknown): void {
   backend.denials?.failed(new HttpRequester(exchange), error.message, request)
 }
 
-/** @returns the reply */
+/** Also notes the read in the record of use. @returns the reply */
 export function recordReply<M extends Method>(exchange: RpcExchange, method: M, args: Args<M>, reply: Reply<M>) {
-  exchange.backend.denials?.replied(new HttpRequester(exchange), method, args, reply)
+  const { backend, request } = exchange
+  backend.denials?.replied(new HttpRequester(exchange), method, args, reply)
+  backend.uses?.replied(request.isOfEventStream ? 'stream' : 'http', request.remote.host, method, args, reply)
   return reply
 }
 

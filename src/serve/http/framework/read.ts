@@ -14,6 +14,7 @@ import type { ReplySource } from '../../own-instances.ts'
 import { recordReply } from './denials.ts'
 import { contextOf, type RpcExchange } from './exchange.ts'
 import { wantsPassing } from './options.ts'
+import { recordWatch } from './uses.ts'
 
 /** Methods whose replies carry an index. */
 export type IndexedMethod = { [M in Method]: Reply<M> extends QueryMeta ? M : never }[Method]
@@ -32,6 +33,7 @@ export function callRpc<M extends Method>(
   const reply = exchange.backend.peek(method, args)
   if (reply !== undefined && !(isBounded && isTooStale(args, reply)))
     return finish(exchange, recordReply(exchange, method, args, reply))
+  recordWatch(exchange, method, args)
   return exchange.call(method, args).then((asyncReply) => {
     startActivity(exchange.activity)
     if (isBounded && isTooStale(args, asyncReply)) return callRpc(exchange, method, { ...args, ...FROM_LEADER }, finish)
@@ -67,6 +69,7 @@ export function callCatalog<M extends IndexedMethod>(
     respond(exchange, corrected(exchange, method, args, recordReply(exchange, method, args, reply), 'call'), options)
   const local = backend.peek(method, args)
   if (local !== undefined && !isTooStale(args, local)) return finish(exchange, local, args)
+  recordWatch(exchange, method, args)
   const context = contextOf(exchange)
   const read = () =>
     isCovered ? callOrLastKnown(exchange, method, args, context) : backend.call(method, args, context)
@@ -125,6 +128,7 @@ export function fromCache<M extends CachedMethod>(
   finish: (exchange: RpcExchange, reply: Reply<M>) => HttpResponse,
 ): Promise<HttpResponse> {
   exchange.metaOnFailure = 'Datacenter' in args
+  recordWatch(exchange, method, args)
   return exchange.backend.cached(method, args, contextOf(exchange)).then(
     ({ reply, hit, ageMs }) => {
       startActivity(exchange.activity)

@@ -55,10 +55,11 @@ function reader(exchange: Exchange): Read {
   const { Datacenter, Token, AllowStale, RequireConsistent } = readOptions(exchange)
   const common = { Datacenter, Token, AllowStale, RequireConsistent, Key, Limit: BATCH_CHANGES }
   const context = contextOf(exchange)
-  const call: Read = (args) =>
-    backend.call('KVS.Changes', { ...common, After: 0, AfterKey: '', Now: false, ...args }, context)
+  const complete = (args: Parameters<Read>[0]) => ({ ...common, After: 0, AfterKey: '', Now: false, ...args })
+  const call: Read = (args) => backend.call('KVS.Changes', complete(args), context)
   return async (args) => {
     const batch = await call(args)
+    backend.uses?.replied('stream', exchange.request.remote.host, 'KVS.Changes', complete(args), batch)
     // A follower may not have applied the rule yet, or may have lost its history to an older server's snapshot.
     return AllowStale && batch.Gone !== null ? call({ ...args, AllowStale: false }) : batch
   }

@@ -13,6 +13,7 @@ export const PARAMETER_NOTES: Readonly<Record<string, string>> = {
   'GET /v1/catalog/monitors?service': 'Return only the checks of this service',
   'GET /v1/drains?node': 'Return only the drains of this node and of its instances',
   'GET /v1/drains?service': 'Return only the drains of the instances of this service',
+  'GET /v1/callers?accessor': 'Accessor ID of a token. Give exactly one of service, key and accessor',
   'GET /v1/history?node': 'Return only the events of this node and of its instances',
   'GET /v1/history?service': 'Return only the events of this service, and of the nodes on which it ran',
   'GET /v1/history?service-id': 'Return only the events of the instances with this ID',

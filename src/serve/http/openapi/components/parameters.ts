@@ -79,6 +79,8 @@ export const PARAMETERS = {
   seconds: parameter('Duration of the profile in seconds', integer),
   node: parameter('Name of a node'),
   service: parameter('Name of a service'),
+  key: parameter('A key; or a prefix of keys, which ends with a slash or is empty'),
+  for: parameter('A duration, such as 2160h or 90d'),
   recurse: present('Treat the key as a prefix. On a write, the value false turns it off'),
   keys: present('Return only the key names with this prefix'),
   separator: parameter('With keys: list names only up to this separator'),

@@ -11,6 +11,7 @@ import {
 } from '../../../../model/acl/acl.ts'
 import { legacyAcl } from '../../../../wire/structs/acl.ts'
 import { aclDenial, aclDenials } from '../../../../wire/structs/denials.ts'
+import { callerUse, callerUses, unseenTokens, useGap } from '../../../../wire/structs/use.ts'
 import {
   anyOf,
   body,
@@ -160,6 +161,10 @@ export const ACL_SCHEMAS = {
   AclBootstrap: body({ BootstrapSecret: string }),
   AclDenial: row(aclDenial),
   AclDenials: row(aclDenials, { as: { Denials: list(ref('AclDenial')) } }),
+  CallerUse: row(callerUse),
+  CallerUses: row(callerUses, { as: { Callers: list(ref('CallerUse')), Gaps: list(ref('UseGap')) } }),
+  UnseenTokens: row(unseenTokens, { as: { Gaps: list(ref('UseGap')) } }),
+  UseGap: row(useGap),
   AclExplained: object({
     ...RESOURCE,
     Allow: boolean,

@@ -1,0 +1,164 @@
+/** Connects the record of use to a server (docs/internals/use.md). */
+import { type Disposables, stop } from '../../../base/disposables.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
+import { requirePermission } from '../../../core/acl/denied.ts'
+import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
+import type { SerfMember } from '../../../core/gossip/serf.ts'
+import { serverInfo } from '../../../core/gossip/servers.ts'
+import { isSilent } from '../../../core/use/coverage.ts'
+import { INTERVAL_MIN_MS, reportIntervalMs } from '../../../core/use/intervals.ts'
+import type { Disk, Host } from '../../../host/host.ts'
+import { lazyModule } from '../../../host/process/descriptors.ts'
+import { everyAligned, settledWithin } from '../../../host/sleep.ts'
+import { PAGE_ROWS_MAX, USE_RECORD_LEVEL, type UseMethods } from '../../../model/cluster/use.ts'
+import { ConsulError, refused } from '../../../model/errors.ts'
+import type { Caller } from '../../../model/rpc.ts'
+import { serverManagementToken } from '../../acl/resolver.ts'
+import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { Handlers } from '../../dispatch/routing.ts'
+import type { ServerAcls } from '../../dispatch/server-acls.ts'
+import type { Forwarding } from '../../dispatch/servers/forwarding.ts'
+import type { Pools } from '../../network/gossip/pools.ts'
+import type { RaftState } from '../../raft/open.ts'
+import type { UseRecorder } from '../../use/recorder.ts'
+import type { UseDestination } from '../../use/reporter.ts'
+import { UseKeeper } from './keeper.ts'
+import { UsePeers } from './peers.ts'
+
+/** How often the note that an agent does not report is renewed. */
+const OLDER_AGENT_NOTE_MS: Millis = 600_000
+const LAST_PUSH_WAIT_MS: Millis = 500
+
+export interface UseDeps {
+  config: RuntimeConfig
+  host: Host
+  disk: Disk
+  uses: UseRecorder
+  disposables: Disposables
+}
+
+interface RecordingServer {
+  raft: Pick<RaftState, 'store' | 'replica'>
+  pools: Pools
+  forwarding: Pick<Forwarding, 'calls' | 'router'>
+  acls: ServerAcls
+  dispatch: Pick<Caller, 'call'>
+}
+
+export interface ServerUse {
+  handlers: Pick<Handlers, keyof UseMethods>
+  /** For the server's own reports. */
+  destination: UseDestination
+  /** Call before an orderly stop: this server may never return. @returns undefined if it is the only one */
+  pushLast(): Promise<unknown> | undefined
+}
+
+const reports = (member: SerfMember) => hasFeatureLevel(member, USE_RECORD_LEVEL)
+
+export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps, server: RecordingServer): ServerUse {
+  const { raft, pools, forwarding, acls, dispatch } = server
+  const { store, replica } = raft
+  const { datacenter, nodeName, acl } = config
+  const { resolveToken, authorize } = acls
+  const { roster } = pools.lan.serf
+  const log = host.log.named('callers')
+  const storesTokens = () => datacenter === config.primaryDatacenter || acl.tokenReplication
+  const keeper = disposables.adopt(new UseKeeper({ config, host, disk, store, resolveToken, storesTokens, log }), stop)
+  const { record } = keeper
+  const epoch = `${host.date()} ${host.random.int(2 ** 30)}`
+  const present = () => pools.lanMembers().filter(({ status }) => status !== 'left')
+  const servers = () =>
+    pools.lanServers().flatMap((each) => {
+      const isPeer = each.name !== nodeName && each.status !== 'left' && reports(each)
+      return (isPeer && serverInfo(each)) || []
+    })
+  const token = () => serverManagementToken(store)
+  const peers = new UsePeers({ host, log, datacenter, pool: forwarding.calls, record, servers, token })
+
+  /** The addresses of the agents whose callers only the servers can record. */
+  let unreported = new Set<string>()
+  let silentSince = new Map<string, Instant>()
+
+  function reviewMembers(): void {
+    const members = present()
+    const now = Math.floor(host.date())
+    const earlier = silentSince
+    const reporting = new Set<string>()
+    unreported = new Set()
+    silentSince = new Map()
+    for (const member of members) {
+      const { name, addr, status } = member
+      if (status !== 'alive') continue
+      if (isSilent(record.notes, name, members.length, now)) silentSince.set(name, earlier.get(name) ?? host.now())
+      const isOverdue = host.now() - (silentSince.get(name) ?? host.now()) > 4 * reportIntervalMs(members.length)
+      ;(reports(member) && !isOverdue ? reporting : unreported).add(addr)
+      if (!reports(member) && now - (record.notes.get('older-agent', name)?.lastAt ?? 0) > OLDER_AGENT_NOTE_MS)
+        record.note({ kind: 'older-agent', name, firstAt: now, lastAt: now })
+    }
+    uses.reporting = reporting.difference(unreported)
+  }
+
+  reviewMembers()
+  pools.onMember('lan', (_, member) => {
+    if (member.status !== 'alive') return
+    if (!reports(member)) unreported.add(member.addr)
+    if (unreported.has(member.addr)) uses.reporting.delete(member.addr)
+    else uses.reporting.add(member.addr)
+  })
+  disposables.defer(
+    everyAligned(host, INTERVAL_MIN_MS, () => {
+      reviewMembers()
+      keeper.tick()
+      void peers.push()
+    }),
+  )
+
+  function whyBehind(): string | undefined {
+    if (replica.role().leader === null) return 'it knows no leader'
+    const isUnheard = (name: string) => isSilent(record.notes, name, roster.size, host.date())
+    return servers().some(({ name, failed }) => !failed && isUnheard(name))
+      ? 'another server has not reported'
+      : undefined
+  }
+
+  /** Until then, the tokens of a report would be taken for deleted ones. */
+  function requireState(): void {
+    if (acl.enabled && !replica.isCaughtUp()) throw new ConsulError('no-leader')
+  }
+
+  const load = lazyModule(() => import('./questions.ts'))
+  const questions = {
+    ...{ config, host, store, keeper, authorize, storesTokens, whyBehind },
+    call: dispatch.call,
+    members: () => present().map((member) => ({ name: member.name, reports: reports(member) })),
+    datacenters: () => forwarding.router.datacenters(),
+  }
+  return {
+    destination: {
+      earlyMs: 250,
+      isAvailable: () => !acl.enabled || replica.isCaughtUp(),
+      send: (report) => keeper.addReport(report),
+    },
+    pushLast: () => (servers().length > 0 ? settledWithin(host, LAST_PUSH_WAIT_MS, peers.push()) : undefined),
+    handlers: {
+      'Callers.List': async (args) => (await load()).listCallers(questions, args),
+      'Callers.NotSeen': async (args) => (await load()).listUnseen(questions, args),
+      async 'Callers.Report'(report) {
+        requirePermission(await authorize(report.Token), 'node', 'write', report.Node)
+        if (roster.named(report.Node).length === 0)
+          throw refused('only a member of this datacenter reports its callers')
+        if (report.Uses.length > PAGE_ROWS_MAX) throw refused(`a report has at most ${PAGE_ROWS_MAX} rows`)
+        requireState()
+        await keeper.addReport(report)
+        return {}
+      },
+      async 'Callers.Merge'({ Token, Epoch, Rows, Notes }) {
+        const authorizer = await authorize(Token)
+        requirePermission(authorizer, 'operator', 'write', '')
+        requirePermission(authorizer, 'acl', 'write', '')
+        if (Epoch === epoch) await keeper.addPage({ Rows, Notes })
+        return { Epoch: epoch }
+      },
+    },
+  }
+}

@@ -1,0 +1,57 @@
+/** Finds the tokens that this datacenter has not seen for a time. */
+import { SliceCounter, type Slices } from '../../base/slices.ts'
+import type { Millis, WallMs } from '../../base/text/units.ts'
+import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
+import type { UseCoverage } from '../../model/cluster/use.ts'
+import { msOf } from '../../model/time.ts'
+import { isExpired } from '../methods/acl/token.ts'
+import { mayReadToken } from '../methods/acl/token-reach.ts'
+import { tokenBySecret } from '../store/acl/acl-reads.ts'
+import { fold } from '../store/engine/tables.ts'
+import { mayReadAccessor, type UseView } from './callers.ts'
+import { gapsOf, recordedSince, timeText } from './coverage.ts'
+
+export interface Unseen {
+  accessor: string
+  isGlobal: boolean
+  since: WallMs
+}
+
+/**
+ * @param accessors global tokens that another datacenter asks about; by default those that are stored here
+ * @returns only tokens that the reader may read, and none unless the record covers the whole time
+ */
+export function* unseenTokens(
+  view: UseView,
+  forMs: Millis,
+  accessors?: readonly string[],
+): Slices<UseCoverage & { tokens: Unseen[]; unreadable: number }> {
+  const { txn, record, reader, now } = view
+  const { notes } = record
+  const cutoff = now - forMs
+  const start = Math.max(recordedSince(notes, now), notes.get('lost', '')?.lastAt ?? 0)
+  const tokens: Unseen[] = []
+  const result = { Since: timeText(start), Gaps: gapsOf({ ...view, notes }, cutoff, reader), tokens, unreadable: 0 }
+  if (start > cutoff) return result
+  const slice = new SliceCounter()
+  const inQueries = new Set<string | undefined>()
+  for (const { Token } of txn.prefix('prepared-queries', '')) {
+    if (Token !== '') inQueries.add(tokenBySecret(txn, Token)?.AccessorID)
+    if (slice.full(2)) yield
+  }
+  function consider(accessor: string, isGlobal: boolean, createdAt: WallMs): void {
+    const since = Math.max(createdAt, record.lastUseOf(fold(accessor)) || start)
+    if (since <= cutoff && !inQueries.has(accessor)) tokens.push({ accessor, isGlobal, since })
+  }
+  for (const accessor of accessors ?? []) {
+    if (mayReadAccessor(txn, reader, accessor)) consider(accessor, true, 0)
+    else result.unreadable++
+    if (slice.full(8)) yield
+  }
+  for (const token of accessors === undefined ? txn.prefix('acl-tokens', '') : []) {
+    if (token.AccessorID !== ANONYMOUS_TOKEN_ID && !isExpired(token, now) && mayReadToken(txn, reader, token))
+      consider(token.AccessorID, !token.Local, msOf(token.CreateTime))
+    if (slice.full(8)) yield
+  }
+  return result
+}
