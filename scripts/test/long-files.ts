@@ -10,6 +10,8 @@ export const LONG_FILES: readonly string[] = [
   'test/sim/liveness.test.ts',
   'test/sim/writes.test.ts',
   'test/sim/counts.test.ts',
+  'test/sim/use.test.ts',
+  'test/e2e/cli/callers.test.ts',
   'test/e2e/cli/check-back.test.ts',
   'test/sim/histories.test.ts',
   'test/e2e/cluster/enrollment.test.ts',

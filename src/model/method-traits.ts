@@ -326,6 +326,7 @@ const HANDLERS = {
   'Agentless.Status': { ...LEADER_READ, retry: 'repeatable' },
   'AutoConfig.InitialConfiguration': { ...LEADER_READ, size: 'small' },
   'AutoEncrypt.Sign': { ...SINGLE_ATTEMPT, size: 'small' },
+  'Callers.Confirm': { ...LOCAL_READ, rate: 'exempt', size: 'small' },
   'Callers.List': { ...LOCAL_READ, retry: 'repeatable', actsForAll: true },
   'Callers.Merge': { ...LOCAL_READ, rate: 'exempt' },
   'Callers.NotSeen': { ...LOCAL_READ, retry: 'repeatable', actsForAll: true },

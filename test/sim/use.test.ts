@@ -136,7 +136,6 @@ test('reading needs write, or the right to read the token, and shows nothing tha
     const [server] = site.servers
     await assert.rejects(server!.call('Callers.Report', { ...report, Token: app.SecretID }), /node:write/)
     await assert.rejects(server!.call('Callers.Report', { ...report, Node: 'none', Token: ROOT }), /only a member/)
-    await assert.rejects(server!.call('Callers.Merge', { Epoch: '', Rows: [], Notes: [], Token: auditor.SecretID }), /denied/)
   }))
 
 test('a token is not seen unless it is sent, or stored in an agent, a registration or a query', () =>
@@ -197,11 +196,16 @@ test('the record takes no log entry, and survives elections, crashes and the rep
     assert.ok((await indexOf()) - start < 5, 'only coordinates are written')
     const assertKept = async (at: Machine) => {
       const { Callers, Since } = await site.callers('key=k/', { at })
-      assert.deepEqual([brief({ ...expected, Callers }, 'Name', 'LastTime'), Since], [brief(expected, 'Name', 'LastTime'), since])
+      assert.deepEqual([brief({ ...expected, Callers }, 'Name', 'LastTime').join(), Since], [brief(expected, 'Name', 'LastTime').join(), since])
     }
     await site.sleep(SPREAD_MS)
     const { Since: since } = await site.callers('key=k/')
     for (const at of site.servers) await assertKept(at)
+
+    for (const From of ['s2', 'client']) {
+      const page = { From, Secret: MADE_UP, Epoch: '', Rows: [], Notes: [] }
+      await assert.rejects(site.servers[0]!.call('Callers.Merge', page), /only the servers/)
+    }
 
     leader.crash()
     await site.writable()

@@ -26,6 +26,7 @@ const NOT_MODELLED: Record<string, Method[]> = {
   'they only read': ['ACL.Authorize', 'ACL.ReplicationStatus', 'ACL.WatchChanges', 'Operator.Diagnose'],
   'their effect is outside the store': [
     'ACL.OIDCAuthURL',
+    ...(['Callers.Confirm', 'Callers.Merge', 'Callers.Report'] as const),
     'History.Notify',
     'Internal.EventFire',
     'Internal.KeyringOperation',

@@ -32,7 +32,7 @@ export interface UseDestination {
 }
 
 export interface ReporterDeps {
-  config: Pick<RuntimeConfig, 'nodeName' | 'datacenter' | 'acl'>
+  config: Pick<RuntimeConfig, 'nodeName' | 'datacenter' | 'acl' | 'server'>
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'log'>
   uses: UseRecorder
   callers: RecentCallers
@@ -143,6 +143,7 @@ export class UseReporter {
   }
 
   #storedTokens(): ReportedUse[] {
+    const { config } = this.#deps
     const { local } = this.#node
     const stored = (Kind: UseKind, Secret: string, name: string, id = ''): ReportedUse[] => {
       if (Secret === '' || Secret.length > SECRET_CHARS_MAX) return []
@@ -153,6 +154,7 @@ export class UseReporter {
     const tokenOf = new Map(services.map(({ service, token }) => [service.ID, token]))
     return [
       ...TOKEN_KINDS.flatMap((kind) => stored('agent-token', this.#deps.tokens.get(kind), kind)),
+      ...stored('agent-token', config.server ? config.acl.initialManagement : '', 'initial_management'),
       ...services.flatMap(({ service, token }) => stored('instance', token, service.Service, service.ID)),
       ...local
         .checks()

@@ -199,8 +199,10 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.AutopilotSetConfiguration': OPERATOR_WRITE,
   'Operator.ServerHealth': OPERATOR_READ,
   'Operator.AutopilotState': OPERATOR_READ,
+  // Only servers make these two, and prove that with a secret of their own.
+  'Callers.Confirm': NO_PERMISSIONS,
+  'Callers.Merge': NO_PERMISSIONS,
   'Callers.List': requires('acl:read', 'key:write', 'service:write'),
-  'Callers.Merge': requires('acl:write', 'operator:write'),
   'Callers.NotSeen': filters('acl:read'),
   'Callers.Report': requires('node:write'),
   'Operator.Denials': requires('agent:read'),

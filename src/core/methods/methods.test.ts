@@ -552,6 +552,7 @@ test('only these methods are implemented by handlers', () => {
     'Agentless.Status',
     'AutoConfig.InitialConfiguration',
     'AutoEncrypt.Sign',
+    'Callers.Confirm',
     'Callers.List',
     'Callers.Merge',
     'Callers.NotSeen',

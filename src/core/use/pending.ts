@@ -7,7 +7,7 @@ import type { Index, WallMs } from '../../base/text/units.ts'
 import type { UseKind, UseVia } from '../../model/cluster/use.ts'
 import { coarser, NAME_CHARS_MAX } from './names.ts'
 
-/** With the limits on text, the table takes less than 16 MiB. */
+/** With the limits on text, the table takes less than 24 MiB. */
 export const PENDING_ROWS_MAX = 8192
 /** The named rows of one token at one address. Its further keys are merged by their first folder. */
 export const CALLER_ROWS_MAX = 512

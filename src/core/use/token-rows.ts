@@ -5,7 +5,7 @@ import type { UseRow } from '../../model/cluster/use.ts'
 import { fairShare } from './fair-share.ts'
 import { coarser } from './names.ts'
 
-/** The heap of a token without rows, and of a row without its text. record.test.ts measures both. */
+/** The heap of a token without rows, and of a row without its text. test/system/cluster/use-memory.test.ts measures both. */
 const TOKEN_BYTES = 480
 const ROW_BYTES = 360
 /** Of a token's addresses, none is reduced below this size. Those that were not seen for longest are merged instead. */

@@ -184,12 +184,22 @@ export interface UsePage {
   Notes: UseNote[]
 }
 
+export interface UseMergeRequest extends UsePage, ToDatacenter {
+  /** The sender's name, and a secret that the receiver has it confirm at its own address. */
+  From: string
+  Secret: string
+  /** The receiver ignores a page for another epoch: it has restarted since, and may lack earlier pages. */
+  Epoch: string
+}
+
 export interface UseMethods {
   'Callers.List': { args: CallersRequest; reply: CallerUses }
   'Callers.NotSeen': { args: UnseenRequest; reply: UnseenTokens }
   'Callers.Report': { args: UseReport; reply: Record<string, never> }
-  /** Between servers. The receiver ignores a page for another `Epoch`: it has restarted, and may lack earlier ones. */
-  'Callers.Merge': { args: UsePage & ToDatacenter & { Token?: string; Epoch: string }; reply: { Epoch: string } }
+  /** Between servers. Returns the receiver's epoch. */
+  'Callers.Merge': { args: UseMergeRequest; reply: { Epoch: string } }
+  /** Between servers: whether the secret is that of the server that is called. */
+  'Callers.Confirm': { args: ToDatacenter & { Secret: string }; reply: boolean }
 }
 
 export const OTHER = '(other)'

@@ -10,6 +10,7 @@ import type {
   UseGap,
   UseGapKind,
   UseKind,
+  UseMergeRequest,
   UseMethods,
   UseNote,
   UsePage,
@@ -108,8 +109,12 @@ export const USE_CODECS = {
     args: struct<UseReport>({ ...REQUEST, Node: text, Uses: listOf(reportedUse), IsFirst: bool, HasDropped: bool }),
     reply: struct<Record<string, never>>({}),
   },
+  'Callers.Confirm': {
+    args: struct<UseMethods['Callers.Confirm']['args']>({ ...TO_DATACENTER, Secret: text }),
+    reply: bool,
+  },
   'Callers.Merge': {
-    args: struct<UseMethods['Callers.Merge']['args']>({ ...REQUEST, Epoch: text, ...PAGE }),
+    args: struct<UseMergeRequest>({ ...TO_DATACENTER, From: text, Secret: text, Epoch: text, ...PAGE }),
     reply: struct<{ Epoch: string }>({ Epoch: text }),
   },
 }

@@ -45,6 +45,13 @@ test('a server with an encrypted data directory recovers, rotates its key and sa
     const archive = join(folder, 'archive')
     execFileSync(CONSUL, ['snapshot', 'save', `-http-addr=127.0.0.1:${agent.ports.http}`, archive])
     assert.ok(gunzipSync(readFileSync(archive)).includes(SECRET))
+
+    const path = encodeURIComponent(SECRET)
+    await agent.http('GET', `/v1/kv/${path}`)
+    await agent.kill('SIGTERM')
+    assert.deepEqual([readable(), readdirSync(join(data, 'callers')).length > 0], [[], true])
+    agent = await start()
+    assert.equal(JSON.parse((await agent.http('GET', `/v1/callers?key=${path}`)).body).Callers[0].Name, SECRET)
   } finally {
     await agent.kill('SIGKILL')
   }

@@ -315,6 +315,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Operator.SetFeatureGate': () => ({ Name: 'consul-ai', Enabled: false, CAS: 0 }),
   'Internal.EnabledGates': none,
   'Operator.Diagnose': () => ({ From: '', Brief: true }),
+  'Callers.Confirm': () => ({ Secret: '' }),
   'Callers.List': (i) => ({
     Local: false,
     ...i.pick([
@@ -323,7 +324,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
       { Of: 'accessor', Name: OTHER_ACCESSOR },
     ] as const),
   }),
-  'Callers.Merge': () => ({ Epoch: '', Rows: [], Notes: [] }),
+  'Callers.Merge': () => ({ From: '', Secret: '', Epoch: '', Rows: [], Notes: [] }),
   'Callers.NotSeen': () => ({ Local: false, ForMs: 3_600_000, Accessors: [] }),
   'Callers.Report': (i) => ({ Node: i.node(), Uses: [], IsFirst: false, HasDropped: false }),
   'Operator.Denials': () => ({ Accessor: '', Local: false }),

@@ -10,10 +10,9 @@ import { INTERVAL_MIN_MS, reportIntervalMs } from '../../../core/use/intervals.t
 import type { Disk, Host } from '../../../host/host.ts'
 import { lazyModule } from '../../../host/process/descriptors.ts'
 import { everyAligned, settledWithin } from '../../../host/sleep.ts'
-import { PAGE_ROWS_MAX, USE_RECORD_LEVEL, type UseMethods } from '../../../model/cluster/use.ts'
+import { PAGE_ROWS_MAX, USE_RECORD_LEVEL, type UseMethods, type UsePage } from '../../../model/cluster/use.ts'
 import { ConsulError, refused } from '../../../model/errors.ts'
 import type { Caller } from '../../../model/rpc.ts'
-import { serverManagementToken } from '../../acl/resolver.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { Handlers } from '../../dispatch/routing.ts'
 import type { ServerAcls } from '../../dispatch/server-acls.ts'
@@ -65,15 +64,14 @@ export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps
   const storesTokens = () => datacenter === config.primaryDatacenter || acl.tokenReplication
   const keeper = disposables.adopt(new UseKeeper({ config, host, disk, store, resolveToken, storesTokens, log }), stop)
   const { record } = keeper
-  const epoch = `${host.date()} ${host.random.int(2 ** 30)}`
   const present = () => pools.lanMembers().filter(({ status }) => status !== 'left')
   const servers = () =>
     pools.lanServers().flatMap((each) => {
       const isPeer = each.name !== nodeName && each.status !== 'left' && reports(each)
       return (isPeer && serverInfo(each)) || []
     })
-  const token = () => serverManagementToken(store)
-  const peers = new UsePeers({ host, log, datacenter, pool: forwarding.calls, record, servers, token })
+  const addPage = (page: UsePage) => keeper.addPage(page)
+  const peers = new UsePeers({ host, log, datacenter, nodeName, pool: forwarding.calls, record, servers, addPage })
 
   /** The addresses of the agents whose callers only the servers can record. */
   let unreported = new Set<string>()
@@ -152,13 +150,8 @@ export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps
         await keeper.addReport(report)
         return {}
       },
-      async 'Callers.Merge'({ Token, Epoch, Rows, Notes }) {
-        const authorizer = await authorize(Token)
-        requirePermission(authorizer, 'operator', 'write', '')
-        requirePermission(authorizer, 'acl', 'write', '')
-        if (Epoch === epoch) await keeper.addPage({ Rows, Notes })
-        return { Epoch: epoch }
-      },
+      'Callers.Merge': (request) => peers.receive(request),
+      'Callers.Confirm': ({ Secret }) => peers.isOwnSecret(Secret),
     },
   }
 }

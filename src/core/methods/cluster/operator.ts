@@ -31,6 +31,7 @@ export const operatorMethods = {
   'Operator.AutopilotState': { kind: 'handler' },
   'Operator.Diagnose': { kind: 'handler' },
   'Operator.DismissServer': { kind: 'handler' },
+  'Callers.Confirm': { kind: 'handler' },
   'Callers.List': { kind: 'handler' },
   'Callers.Merge': { kind: 'handler' },
   'Callers.NotSeen': { kind: 'handler' },
