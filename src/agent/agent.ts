@@ -111,9 +111,7 @@ export async function startAgentOn(
   baseHost: Host,
   options: StartOptions = {},
 ): Promise<StartedAgent> {
-  const hideSecrets = ({ settings }: RuntimeConfig) => {
-    for (const secret of secretsIn(settings)) baseHost.log.secrets.hide(secret)
-  }
+  const hideSecrets = secretsHider(baseHost)
   let config = initialConfig
   hideSecrets(config)
   const { carryOver = new CarryOver() } = options
@@ -137,8 +135,7 @@ export async function startAgentOn(
     options.measuring?.(() => registry.latest())
     const callers = recordCallers(baseHost, disposables)
     const { log } = disposables.adopt(limitRepeatedErrors(baseHost, baseHost.log), stopPart)
-    const uses = new UseRecorder(baseHost, config.datacenter)
-    callers.onRequest = uses.requested
+    const uses = new UseRecorder(baseHost, config.datacenter, callers)
     const host = { ...baseHost, log, metrics: registry, callers, uses, paths: new Paths() }
     options.identified?.(nodeId, await hasGossipKey(config, disk))
     const stopAgent = (failure?: Error) => void stop(failure).catch(ignoreError('`ended` rejects with it'))
@@ -380,4 +377,10 @@ function urlOf(scheme: 'http' | 'https', listener: Listener | undefined): string
   if (listener === undefined) return ''
   const { host, port } = listener.address
   return socketPath(host) === undefined ? `${scheme}://${joinHostPort(host, port)}` : host
+}
+
+function secretsHider({ log }: Host): (config: RuntimeConfig) => void {
+  return ({ settings }) => {
+    for (const secret of secretsIn(settings)) log.secrets.hide(secret)
+  }
 }

@@ -240,15 +240,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     stop,
   )
 
-  async function leave(): Promise<void> {
-    const kind = config.server ? 'server' : 'client'
-    host.log.named(kind).info(`${kind} starting leave`)
-    void agent.restarts.disable()
-    local.leaving()
-    const leaveGossip = () => pools.leave().then(local.flush)
-    await (role.leaveCluster?.(leaveGossip) ?? leaveGossip())
-  }
-
+  const leave = () => leaveCluster(agent, role, local)
   const defaultIntention = followDefaultIntention(config.acl, pools)
   const reporting = { destination: role.useDestination, local: local.self, resolveToken, members }
   const reporter = disposables.adopt(new UseReporter(agent, reporting), stop)
@@ -272,6 +264,15 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     local.start()
   }
   return { backend, cache, leafCerts, local, reporter, opened, leave, rejectRequests }
+}
+
+async function leaveCluster({ config, host, restarts }: NodeDeps, role: Role, local: RunningLocal): Promise<void> {
+  const kind = config.server ? 'server' : 'client'
+  host.log.named(kind).info(`${kind} starting leave`)
+  void restarts.disable()
+  local.leaving()
+  const leaveGossip = () => role.pools.leave().then(local.flush)
+  await (role.leaveCluster?.(leaveGossip) ?? leaveGossip())
 }
 
 interface BackendComponents extends Pick<Common, 'cache' | 'leafCerts'>, Pick<Backend, 'self' | 'stopping'> {

@@ -20,7 +20,7 @@ export const COMMAND_GROUPS: readonly CommandGroup[] = (
     [
       'services',
       'Services, events and watches',
-      'services, containers, catalog, maint, drain, history, notify, watch, event, exec',
+      'services, containers, catalog, maint, drain, history, callers, notify, watch, event, exec',
     ],
     ['kv', 'Keys and locks', 'kv, lock, session'],
     ['apply', 'Configuration in a directory', 'export, diff, apply'],

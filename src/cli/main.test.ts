@@ -80,7 +80,7 @@ suite('usage', () => {
     const { err } = await run([])
     const listed = [...err.matchAll(/^ {4}([a-z-]+) /gm)].map((match) => match[1])
     const expected =
-      'acl agent apply catalog cluster config configtest connect containers debug diff dns doctor drain event exec export force-leave help history info intention join keygen keyring kv leave lock login logout maint members migrate monitor notify operator peering reload restart rtt services session snapshot status tls troubleshoot validate version wait watch'
+      'acl agent apply callers catalog cluster config configtest connect containers debug diff dns doctor drain event exec export force-leave help history info intention join keygen keyring kv leave lock login logout maint members migrate monitor notify operator peering reload restart rtt services session snapshot status tls troubleshoot validate version wait watch'
     assert.deepEqual(listed, expected.split(' '))
   })
   for (const flag of ['-h', '-help', '--help']) {

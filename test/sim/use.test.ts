@@ -15,7 +15,9 @@ class Site extends Datacenter {
   #policies = 0
 
   constructor(size = 1) {
-    super(size, { shared: { acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: ROOT, agent: ROOT } } } })
+    super(size, {
+      shared: { acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: ROOT, agent: ROOT } } },
+    })
   }
 
   async token(rules = '', more: object = {}): Promise<AclToken> {
@@ -71,7 +73,11 @@ test("a service's callers include DNS, a client agent's cache and open watches, 
     const uses = await site.callers('service=Web')
     assert.deepEqual(
       brief(uses, 'Description', 'Via', 'Node'),
-      [`${dns.Description} dns client`, `${cached.Description} http client`, `${watcher.Description} http client`].sort(),
+      [
+        `${dns.Description} dns client`,
+        `${cached.Description} http client`,
+        `${watcher.Description} http client`,
+      ].sort(),
     )
     const spanOf = ({ AccessorID }: AclToken) => {
       const { FirstTime, LastTime } = uses.Callers.find(({ Accessor }) => Accessor === AccessorID)!
@@ -110,7 +116,13 @@ test('reading needs write, or the right to read the token, and shows nothing tha
     const app = await site.token(`${DISCOVERS}\nkey_prefix "" { policy = "read" }`)
     const owner = await site.token('service "web" { policy = "write" }\nkey_prefix "pay/" { policy = "write" }')
     const auditor = await site.token('acl = "read"\nservice "web" { policy = "read" }')
-    for (const path of ['health/service/web', 'health/service/hidden', 'kv/pa?recurse', `kv/x/${app.SecretID}`, `kv/y/${ROOT}`])
+    for (const path of [
+      'health/service/web',
+      'health/service/hidden',
+      'kv/pa?recurse',
+      `kv/x/${app.SecretID}`,
+      `kv/y/${ROOT}`,
+    ])
       await site.as(app, `GET /v1/${path}`)
     await site.send('PUT /v1/agent/token/default', { Token: app.SecretID })
 
@@ -130,7 +142,7 @@ test('reading needs write, or the right to read the token, and shows nothing tha
     assert.deepEqual([...new Set(brief(ofToken, 'Name'))], ['', '(hidden)', 'default', 'web'])
     const all = JSON.stringify(await site.callers(`accessor=${app.AccessorID}`))
     assert.ok(all.includes('"x/') && all.includes('"y/') && !all.includes(app.SecretID) && !all.includes(ROOT), all)
-    assert.deepEqual(await site.notSeen('1s', ofOwner), [])
+    assert.match(await site.as(owner, 'GET /v1/acl/tokens/not-seen?for=1s'), /^403 /)
 
     const report = { Node: 'client', Uses: [], IsFirst: true, HasDropped: false }
     const [server] = site.servers
@@ -157,7 +169,9 @@ test('a token is not seen unless it is sent, or stored in an agent, a registrati
     assert.ok(!unseen.includes(young.AccessorID) && !unseen.includes(ANONYMOUS_TOKEN_ID))
 
     const stored = async ({ AccessorID }: AclToken) =>
-      brief(await site.callers(`accessor=${AccessorID}`), 'Via', 'Kind', 'Name', 'State').filter((each) => /^stored/.test(each))
+      brief(await site.callers(`accessor=${AccessorID}`), 'Via', 'Kind', 'Name', 'State').filter((each) =>
+        /^stored/.test(each),
+      )
     assert.deepEqual(await stored(own), ['stored agent-token replication held'])
     assert.deepEqual(await stored(inQuery), ['stored query near held'])
     assert.deepEqual(await stored(registers), ['stored instance web held'])
@@ -174,7 +188,10 @@ test('an agent that cannot report is named, and the servers record its calls', (
     const at = site.servers[0]!
     const uses = await site.callers('key=a', { at })
     assert.deepEqual(brief(uses, 'Via', 'Address', 'Node'), [`rpc ${site.client.ip} s1`])
-    assert.deepEqual(uses.Gaps.map(({ Kind, Nodes }) => [Kind, Nodes]), [['silent-agents', ['client']]])
+    assert.deepEqual(
+      uses.Gaps.map(({ Kind, Nodes }) => [Kind, Nodes]),
+      [['silent-agents', ['client']]],
+    )
     await site.send('PUT /v1/agent/token/agent', { Token: ROOT })
     const later = await site.callers('key=a')
     assert.deepEqual([brief(later, 'Via'), later.Gaps], [['http', 'rpc'], []], 'it has kept what it could not report')
@@ -196,7 +213,10 @@ test('the record takes no log entry, and survives elections, crashes and the rep
     assert.ok((await indexOf()) - start < 5, 'only coordinates are written')
     const assertKept = async (at: Machine) => {
       const { Callers, Since } = await site.callers('key=k/', { at })
-      assert.deepEqual([brief({ ...expected, Callers }, 'Name', 'LastTime').join(), Since], [brief(expected, 'Name', 'LastTime').join(), since])
+      assert.deepEqual(
+        [brief({ ...expected, Callers }, 'Name', 'LastTime').join(), Since],
+        [brief(expected, 'Name', 'LastTime').join(), since],
+      )
     }
     await site.sleep(SPREAD_MS)
     const { Since: since } = await site.callers('key=k/')
@@ -245,24 +265,39 @@ test('a global token is a candidate only when every datacenter has reported', ()
   const site = new Site()
   const tokens = { agent: ROOT, replication: ROOT }
   const far = site.add('far', {
-    ...{ server: true, bootstrap_expect: 1, datacenter: 'dc2', primary_datacenter: 'dc1' },
-    ...{ retry_join: [], retry_join_wan: ['192.0.2.1'], retry_interval_wan: '1s' },
+    server: true,
+    bootstrap_expect: 1,
+    datacenter: 'dc2',
+    primary_datacenter: 'dc1',
+    retry_join: [],
+    retry_join_wan: ['192.0.2.1'],
+    retry_interval_wan: '1s',
     acl: { enabled: true, default_policy: 'deny', tokens },
   })
   return runIn(site, async () => {
-    const [idle, usedFar, local] = [await site.token(), await site.token(DISCOVERS), await site.token('', { Local: true })]
+    const [idle, usedFar, local] = [
+      await site.token(),
+      await site.token(DISCOVERS),
+      await site.token('', { Local: true }),
+    ]
     await site.sleep(180_000)
     assert.equal(await site.as(usedFar, 'GET /v1/health/service/web', '', far), '200 []')
     assert.equal(await site.as(usedFar, 'GET /v1/health/service/api?dc=dc1', '', far), '200 []')
     await site.sleep(SPREAD_MS)
     assert.deepEqual(await site.notSeen('2m'), [idle.AccessorID, local.AccessorID].sort())
     const uses = brief(await site.callers(`accessor=${usedFar.AccessorID}`), 'Kind', 'Name', 'Via', 'Datacenter')
-    assert.deepEqual(uses.filter((each) => each.startsWith('service')), ['service api rpc dc1', 'service web http dc2'])
+    assert.deepEqual(
+      uses.filter((each) => each.startsWith('service')),
+      ['service api rpc dc1', 'service web http dc2'],
+    )
     assert.ok((await site.notSeen('2m', { at: far })).includes(idle.AccessorID))
 
     far.powerOff()
     const { Tokens, Undecided, Gaps } = await site.read<UnseenTokens>('acl/tokens/not-seen?for=2m')
     assert.deepEqual([Tokens.map(({ AccessorID }) => AccessorID), Undecided], [[local.AccessorID], 1])
-    assert.deepEqual(Gaps.map(({ Kind, Datacenter }) => [Kind, Datacenter]), [['datacenter', 'dc2']])
+    assert.deepEqual(
+      Gaps.map(({ Kind, Datacenter }) => [Kind, Datacenter]),
+      [['datacenter', 'dc2']],
+    )
   })
 })

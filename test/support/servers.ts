@@ -3,13 +3,13 @@
  * configuration is fixed from the start, so no discovery is needed.
  */
 
-import { UseRecorder } from '../../src/agent/use/recorder.ts'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { openTokens } from '../../src/agent/acl/tokens.ts'
 import { loadConfig } from '../../src/agent/config/build.ts'
 import { makeReloads } from '../../src/agent/config/reload.ts'
+import { UseRecorder } from '../../src/agent/dispatch/use/recorder.ts'
 import { openTls } from '../../src/agent/network/tls/tls.ts'
 import type { RunningNode } from '../../src/agent/node.ts'
 import { Restarts } from '../../src/agent/operations/restart/restarts.ts'

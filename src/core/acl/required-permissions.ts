@@ -203,7 +203,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Callers.Confirm': NO_PERMISSIONS,
   'Callers.Merge': NO_PERMISSIONS,
   'Callers.List': requires('acl:read', 'key:write', 'service:write'),
-  'Callers.NotSeen': filters('acl:read'),
+  'Callers.NotSeen': ACL_READ,
   'Callers.Report': requires('node:write'),
   'Operator.Denials': requires('agent:read'),
   'Operator.Diagnose': requires('agent:read'),

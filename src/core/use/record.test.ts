@@ -10,7 +10,9 @@ import { DAY_MS, RETENTION_MS, UseRecord } from './record.ts'
 const BYTES_MAX = 256 << 10
 const small = (isDeleted = (_: string) => false) => new UseRecord(isDeleted, BYTES_MAX)
 const textsOf = (rows: Iterable<UseRow>) =>
-  Array.from(rows, (row) => [row.kind, row.name, row.address, row.firstAt - NOW, row.lastAt - NOW, row.index].join(' ')).sort()
+  Array.from(rows, (row) =>
+    [row.kind, row.name, row.address, row.firstAt - NOW, row.lastAt - NOW, row.index].join(' '),
+  ).sort()
 
 test('copies merge to the same rows in any order, and a repeated one is no change', () => {
   const rows = [
@@ -32,7 +34,8 @@ test('what another server has sent is passed on only on request', () => {
   const record = small()
   add(record, aRow({ name: 'own' }))
   drain(record.merge({ Rows: [aRow({ name: 'theirs' })], Notes: [] }, false))
-  const names = (onlyOwn: boolean) => drain(record.changes(0, onlyOwn)).flatMap(({ Rows }) => Rows.map(({ name }) => name))
+  const names = (onlyOwn: boolean) =>
+    drain(record.changes(0, onlyOwn)).flatMap(({ Rows }) => Rows.map(({ name }) => name))
   assert.deepEqual([names(true), names(false)], [['own'], ['own', 'theirs']])
 })
 
@@ -71,7 +74,10 @@ for (const [name, rowOf] of Object.entries(FLOODS)) {
     const kept = [...record.rows('a')].filter(({ address }) => address === '10.0.0.1')
     assert.deepEqual(textsOf(kept), textsOf(quiet))
     const merged = [...record.rows()].filter(({ node }) => node === '')
-    assert.ok(merged.length > 0 && merged.some(({ firstAt }) => firstAt < NOW + 200), 'the early uses are merged, not forgotten')
+    assert.ok(
+      merged.length > 0 && merged.some(({ firstAt }) => firstAt < NOW + 200),
+      'the early uses are merged, not forgotten',
+    )
   })
 }
 

@@ -28,7 +28,7 @@ const bytesOf = ({ node, address, id, name }: UseRow) =>
 
 export class TokenRows {
   readonly accessor: string
-  /** By `keyOf`, the latest last. */
+  /** By `keyOf`. Of the rows that are not merged, the latest is last. */
   readonly entries = new Map<string, Entry>()
   bytes = TOKEN_BYTES
   lastAt: WallMs = 0
@@ -58,8 +58,11 @@ export class TokenRows {
       known.seq = seq
       // An own change may not have been passed on yet.
       known.isOwn ||= isOwn
-      this.entries.delete(key)
-      this.entries.set(key, known)
+      // Each move leaves a hole in the key's bucket, and a merged row may change a hundred thousand times in a row.
+      if (!isMerged(known)) {
+        this.entries.delete(key)
+        this.entries.set(key, known)
+      }
     }
     this.lastAt = Math.max(this.lastAt, lastAt)
     this.seq = seq

@@ -1,9 +1,11 @@
 /** Finds the tokens that this datacenter has not seen for a time. */
+
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis, WallMs } from '../../base/text/units.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import type { UseCoverage } from '../../model/cluster/use.ts'
 import { msOf } from '../../model/time.ts'
+import { denied } from '../acl/denied.ts'
 import { isExpired } from '../methods/acl/token.ts'
 import { mayReadToken } from '../methods/acl/token-reach.ts'
 import { tokenBySecret } from '../store/acl/acl-reads.ts'
@@ -19,6 +21,7 @@ export interface Unseen {
 
 /**
  * @param accessors global tokens that another datacenter asks about; by default those that are stored here
+ * @throws ConsulError if the reader may read none of them
  * @returns only tokens that the reader may read, and none unless the record covers the whole time
  */
 export function* unseenTokens(
@@ -27,6 +30,7 @@ export function* unseenTokens(
   accessors?: readonly string[],
 ): Slices<UseCoverage & { tokens: Unseen[]; unreadable: number }> {
   const { txn, record, reader, now } = view
+  if (!(yield* readsAny(view, accessors))) throw denied(reader, 'acl', 'read', '')
   const { notes } = record
   const cutoff = now - forMs
   const start = Math.max(recordedSince(notes, now), notes.get('lost', '')?.lastAt ?? 0)
@@ -54,4 +58,13 @@ export function* unseenTokens(
     if (slice.full(8)) yield
   }
   return result
+}
+
+function* readsAny({ txn, reader }: UseView, accessors: readonly string[] | undefined): Slices<boolean> {
+  const slice = new SliceCounter()
+  for (const token of accessors ?? txn.prefix('acl-tokens', '')) {
+    if (typeof token === 'string' ? mayReadAccessor(txn, reader, token) : mayReadToken(txn, reader, token)) return true
+    if (slice.full(8)) yield
+  }
+  return false
 }

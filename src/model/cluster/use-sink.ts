@@ -1,4 +1,4 @@
-/** The interface through which an agent's listeners tell the record of use what they have read (agent/use). */
+/** The interface through which an agent's listeners tell the record of use what they have read (agent/dispatch/use). */
 import type { Args, Method, Reply } from '../rpc.ts'
 import type { UseVia } from './use.ts'
 

@@ -51,6 +51,8 @@ const SAMPLES: Record<string, Sample> = {
   'PUT /v1/acl/policy/': { end: NONE },
   'GET /v1/acl/token/': { end: '00000000-0000-0000-0000-000000000002' },
   'DELETE /v1/acl/token/': { end: NONE },
+  'GET /v1/acl/tokens/not-seen': { end: '?for=1h' },
+  'GET /v1/callers': { end: `?service=${NAME}` },
   'PUT /v1/agent/token/': { end: 'replication', body: { Token: '' } },
   'GET /v1/agent/dns/explain': { end: `?name=${NAME}.service.consul` },
   'PUT /v1/agent/maintenance': { end: '?enable=false' },

@@ -1,13 +1,14 @@
 /** `consul callers`, `acl token list -not-seen` and `acl token delete` on real agents, and the reads of read workers. */
-import { once } from 'node:events'
-import { connect } from 'node:http2'
-import { TYPE_URLS } from '../../../src/model/envoy/discovery.ts'
-import { frame } from '../../../src/wire/grpc/frames.ts'
+
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:http2'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import type { AclToken, CallerUses } from '../../../src/api/index.ts'
+import { TYPE_URLS } from '../../../src/model/envoy/discovery.ts'
+import { frame } from '../../../src/wire/grpc/frames.ts'
 import { runCommand } from '../../support/process.ts'
 import { startWorkerServer } from '../../support/read-workers.ts'
 import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts'
@@ -30,7 +31,10 @@ suite('the record of use', { timeout: 150_000 }, () => {
     server = await world.start({ kind: 'ours', name: 'first', server: true, grpc: true })
     await world.until('it serves writes', async () => (await server.request('PUT', '/v1/kv/pay/a', 'v')).status === 200)
     await server.must('PUT', '/v1/acl/policy', { Name: 'app', Rules: RULES })
-    app = await server.must<AclToken>('PUT', '/v1/acl/token', { Description: 'the\u001b app', Policies: [{ Name: 'app' }] })
+    app = await server.must<AclToken>('PUT', '/v1/acl/token', {
+      Description: 'the\u001b app',
+      Policies: [{ Name: 'app' }],
+    })
     idle = await server.must<AclToken>('PUT', '/v1/acl/token', {})
     await server.must('PUT', '/v1/agent/service/register', { Name: 'web', ID: 'web-1' }, app.SecretID)
     await server.must('GET', '/v1/kv/pay/a', undefined, app.SecretID)
@@ -39,13 +43,18 @@ suite('the record of use', { timeout: 150_000 }, () => {
 
   test('callers prints a table, or since when nothing was seen', async () => {
     const { stdout, stderr } = await consul('callers', '-key=pay/')
-    assert.deepEqual(withoutTimes(stdout).replace(/\(\d+\)/, '(N)').split('\n'), [
-      'Last seen  Use  State  Via  Address  Agent  Token',
-      `T  key pay/a  current (N)  HTTP  127.0.0.1  first  ${app.AccessorID} (the\\x1b app)`,
-      '',
-      'No other caller was seen since T.',
-      '',
-    ])
+    assert.deepEqual(
+      withoutTimes(stdout)
+        .replace(/\(\d+\)/, '(N)')
+        .split('\n'),
+      [
+        'Last seen  Use  State  Via  Address  Agent  Token',
+        `T  key pay/a  current (N)  HTTP  127.0.0.1  first  ${app.AccessorID} (the\\x1b app)`,
+        '',
+        'No other caller was seen since T.',
+        '',
+      ],
+    )
     assert.equal(stderr, '')
     assert.equal(withoutTimes((await consul('callers', '-service=web')).stdout), 'Not seen since T.\n')
     const both = await consul('callers', '-service=web', '-key=a')
@@ -78,8 +87,13 @@ suite('the record of use', { timeout: 150_000 }, () => {
   })
 
   test('a connected proxy uses its upstreams', async (t) => {
-    const Proxy = { DestinationServiceName: 'api', Upstreams: [{ DestinationName: 'db', LocalBindPort: 9000 }] }
-    await server.must('PUT', '/v1/agent/service/register', { Name: 'side', Kind: 'connect-proxy', Port: 21_000, Proxy })
+    const proxy = { DestinationServiceName: 'api', Upstreams: [{ DestinationName: 'db', LocalBindPort: 9000 }] }
+    await server.must('PUT', '/v1/agent/service/register', {
+      Name: 'side',
+      Kind: 'connect-proxy',
+      Port: 21_000,
+      Proxy: proxy,
+    })
     const field = (number: number, value: string | Buffer) =>
       Buffer.concat([Buffer.of(number * 8 + 2, value.length), Buffer.from(value)])
     const session = connect(`http://127.0.0.1:${server.ports.grpc}`)
@@ -89,7 +103,10 @@ suite('the record of use', { timeout: 150_000 }, () => {
     stream.write(frame(Buffer.concat([field(1, field(1, 'side')), field(2, TYPE_URLS.clusters)])))
     await once(stream, 'data')
     const { Callers } = await server.must<CallerUses>('GET', '/v1/callers?service=db')
-    assert.deepEqual(Callers.map(({ Via, Address }) => [Via, Address]), [['proxy', '127.0.0.1']])
+    assert.deepEqual(
+      Callers.map(({ Via, Address }) => [Via, Address]),
+      [['proxy', '127.0.0.1']],
+    )
   })
 
   test('its files hold no secret, and a damaged one is named as a loss', async () => {
@@ -102,7 +119,10 @@ suite('the record of use', { timeout: 150_000 }, () => {
     server = await world.start({ kind: 'ours', name: 'first', server: true, after: server })
     await world.until('it serves writes', async () => (await server.request('PUT', '/v1/kv/pay/a', 'w')).status === 200)
     const { Callers, Gaps, Since } = await server.must<CallerUses>('GET', '/v1/callers?key=pay/a')
-    assert.deepEqual(Callers.map(({ Accessor, State }) => [Accessor, State]), [[app.AccessorID, 'outdated']])
+    assert.deepEqual(
+      Callers.map(({ Accessor, State }) => [Accessor, State]),
+      [[app.AccessorID, 'outdated']],
+    )
     assert.equal(Gaps.find(({ Kind }) => Kind === 'lost')?.Until, Since)
   })
 })

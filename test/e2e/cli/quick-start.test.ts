@@ -125,7 +125,7 @@ describe('consul', () => {
     const listed = Object.entries(COMMANDS).map(([name, about]) => `    ${name.padEnd(15)} ${about}`)
     // These exist only in Proconsul.
     const extensions =
-      /^ {4}(apply|cluster|containers|diff|dns|doctor|drain|export|help|history|migrate|notify|restart|session|status|wait) /
+      /^ {4}(apply|callers|cluster|containers|diff|dns|doctor|drain|export|help|history|migrate|notify|restart|session|status|wait) /
     const others = lines.slice(3).filter((line) => line !== '' && !extensions.test(line))
     assert.deepEqual(others, listed)
   })

@@ -11,7 +11,10 @@ const RULES = ['service', 'node', 'key'].map((resource) => `${resource}_prefix "
 const RELEASE_0_7_0 = '7f5b34d45'
 
 const OTHERS = {
-  Consul: { skip: missing('1.16.4'), options: () => ({ kind: '1.16.4', settings: { disable_update_check: true } }) as const },
+  Consul: {
+    skip: missing('1.16.4'),
+    options: () => ({ kind: '1.16.4', settings: { disable_update_check: true } }) as const,
+  },
   'release 0.7.0': {
     skip: previousReleaseMissing(RELEASE_0_7_0),
     options: (world: Secured) =>
@@ -32,7 +35,10 @@ async function usedToken(world: Secured, at: SecuredAgent): Promise<AclToken> {
 
 async function assertNoRecord(at: SecuredAgent, reason: RegExp): Promise<void> {
   const { AccessorID } = await at.must<AclToken>('PUT', '/v1/acl/token', {})
-  for (const { code, stderr } of [await consul(at, 'callers', '-key=a'), await consul(at, 'acl token list', '-not-seen=1s')]) {
+  for (const { code, stderr } of [
+    await consul(at, 'callers', '-key=a'),
+    await consul(at, 'acl token list', '-not-seen=1s'),
+  ]) {
     assert.match(stderr, reason)
     assert.equal(code, 1)
   }
@@ -50,13 +56,21 @@ for (const [name, { skip, options }] of Object.entries(OTHERS)) {
     await other.must('GET', '/v1/health/service/web?index=1&wait=100ms', undefined, SecretID)
     for (const query of ['key=a', 'service=web']) {
       const { Callers, Gaps } = await server.must<CallerUses>('GET', `/v1/callers?${query}`)
-      assert.deepEqual(Callers.map(({ Accessor, Via }) => [Accessor, Via]), [[AccessorID, 'rpc']])
-      assert.deepEqual(Gaps.map(({ Kind, Nodes }) => [Kind, Nodes]), [['older-agents', ['other']]])
+      assert.deepEqual(
+        Callers.map(({ Accessor, Via }) => [Accessor, Via]),
+        [[AccessorID, 'rpc']],
+      )
+      assert.deepEqual(
+        Gaps.map(({ Kind, Nodes }) => [Kind, Nodes]),
+        [['older-agents', ['other']]],
+      )
     }
     await assertNoRecord(other, /the agent runs Consul or an earlier release/)
   })
 
-  test(`under a server of ${name} a client agent says why not, and reports once ours has joined`, { skip }, async (t) => {
+  test(`under a server of ${name} a client agent says why not, and reports once ours has joined`, {
+    skip,
+  }, async (t) => {
     const world = secured()
     t.after(world.stop)
     const other = await world.start({ ...options(world), name: 'other', server: true })

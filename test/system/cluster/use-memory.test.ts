@@ -43,8 +43,13 @@ const CROWDS: Record<string, (n: number) => Partial<UseRow>> = {
   addresses: (n) => ({ address: addressOf(n) }),
   tokens: (n) => ({ accessor: accessorOf(n), address: addressOf(n) }),
   'addresses with 1,000 tokens and long keys': (n) => ({
-    ...{ accessor: accessorOf(n % 1000), address: addressOf(n), node: `node-${n % 10_000}` },
-    ...{ kind: 'key', name: `${n}/`.padEnd(256, '键'), index: n, indexAt: NOW },
+    accessor: accessorOf(n % 1000),
+    address: addressOf(n),
+    node: `node-${n % 10_000}`,
+    kind: 'key',
+    name: `${n}/`.padEnd(256, '键'),
+    index: n,
+    indexAt: NOW,
   }),
 }
 
@@ -58,7 +63,12 @@ for (const [name, rowOf] of Object.entries(CROWDS)) {
     for (let n = 0; n < CALLERS; n += PAGE_ROWS_MAX) {
       const Rows = Array.from({ length: PAGE_ROWS_MAX }, (_, i) => aRow({ ...rowOf(n + i), lastAt: NOW + n + i }))
       const Notes = Rows.slice(0, 50).flatMap((_, i) =>
-        (['report', 'dropped', 'older-agent'] as const).map((kind) => ({ kind, name: `node-${n + i}`, firstAt: NOW, lastAt: NOW })),
+        (['report', 'dropped', 'older-agent'] as const).map((kind) => ({
+          kind,
+          name: `node-${n + i}`,
+          firstAt: NOW,
+          lastAt: NOW,
+        })),
       )
       // Decoded, so that the rows share no text.
       timed(record.merge(usePage.read(new Reader(encodeWith((w) => usePage.write(w, { Rows, Notes })))), true))
@@ -68,7 +78,8 @@ for (const [name, rowOf] of Object.entries(CROWDS)) {
     }
     assert.ok(peak > 16 * MIB && peak < 64 * MIB, `${peak / MIB} MiB`)
     const view = { record, reader: allowAll, members: [], datacenter: 'dc1', now: NOW }
-    const subject = rowOf(0).kind === 'key' ? ({ Of: 'key', Name: '' } as const) : ({ Of: 'service', Name: 'web' } as const)
+    const subject =
+      rowOf(0).kind === 'key' ? ({ Of: 'key', Name: '' } as const) : ({ Of: 'service', Name: 'web' } as const)
     const start = performance.now()
     const { Callers, Omitted } = makeStore(memoryRows()).read((txn) => timed(callersOf({ ...view, txn }, subject)))
     assert.equal(Callers.length, 1000)
@@ -79,8 +90,12 @@ for (const [name, rowOf] of Object.entries(CROWDS)) {
 
 test("an agent's unreported uses stay below 24 MiB", (t) => {
   const before = heapBytes()
-  const uses = new PendingUses(() => true, () => {})
-  for (let n = 0; n < CALLERS; n++) uses.add(n, 'http', addressOf(n), String(n).padEnd(128, 'x'), 'key', `${n}`.padEnd(400, '键'))
+  const uses = new PendingUses(
+    () => true,
+    () => {},
+  )
+  for (let n = 0; n < CALLERS; n++)
+    uses.add(n, 'http', addressOf(n), String(n).padEnd(128, 'x'), 'key', `${n}`.padEnd(400, '键'))
   const bytes = heapBytes() - before
   assert.ok(uses.size > 8000 && bytes < 24 * MIB, `${bytes / MIB} MiB`)
   t.diagnostic(`${(bytes / MIB).toFixed(1)} MiB`)

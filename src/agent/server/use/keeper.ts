@@ -1,4 +1,5 @@
 /** Keeps a server's record of use: takes in reports, saves it, and passes it on (docs/internals/use.md). */
+import { ignoreError } from '../../../base/ignore-error.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { withoutSecretIds } from '../../../base/logging/secrets.ts'
 import { messageOf } from '../../../base/message-of.ts'
@@ -176,8 +177,7 @@ export class UseKeeper {
         if (needsState && storesTokens() && store.read((txn) => tokenBySecret(txn, secret)) === undefined) continue
         if (resolveToken.lookupTurns?.(secret) !== undefined && ++remote > LOOKUPS_MAX) continue
         const lookup = resolve(secret)
-        // Its error is thrown below.
-        lookup.catch(() => {})
+        lookup.catch(ignoreError('it is thrown below, once all lookups have begun'))
         lookups.push(lookup)
         if (slice.full(64)) yield
       }

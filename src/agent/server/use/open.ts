@@ -1,31 +1,28 @@
 /** Connects the record of use to a server (docs/internals/use.md). */
 import { type Disposables, stop } from '../../../base/disposables.ts'
-import type { Instant, Millis } from '../../../base/text/units.ts'
+import type { Millis } from '../../../base/text/units.ts'
 import { requirePermission } from '../../../core/acl/denied.ts'
-import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
-import type { SerfMember } from '../../../core/gossip/serf.ts'
 import { serverInfo } from '../../../core/gossip/servers.ts'
 import { isSilent } from '../../../core/use/coverage.ts'
-import { INTERVAL_MIN_MS, reportIntervalMs } from '../../../core/use/intervals.ts'
+import { INTERVAL_MIN_MS } from '../../../core/use/intervals.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import { lazyModule } from '../../../host/process/descriptors.ts'
 import { everyAligned, settledWithin } from '../../../host/sleep.ts'
-import { PAGE_ROWS_MAX, USE_RECORD_LEVEL, type UseMethods, type UsePage } from '../../../model/cluster/use.ts'
+import { PAGE_ROWS_MAX, type UseMethods, type UsePage } from '../../../model/cluster/use.ts'
 import { ConsulError, refused } from '../../../model/errors.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { Handlers } from '../../dispatch/routing.ts'
 import type { ServerAcls } from '../../dispatch/server-acls.ts'
 import type { Forwarding } from '../../dispatch/servers/forwarding.ts'
+import type { UseRecorder } from '../../dispatch/use/recorder.ts'
+import type { UseDestination } from '../../dispatch/use/reporter.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
 import type { RaftState } from '../../raft/open.ts'
-import type { UseRecorder } from '../../use/recorder.ts'
-import type { UseDestination } from '../../use/reporter.ts'
 import { UseKeeper } from './keeper.ts'
+import { followMembers, reports } from './members.ts'
 import { UsePeers } from './peers.ts'
 
-/** How often the note that an agent does not report is renewed. */
-const OLDER_AGENT_NOTE_MS: Millis = 600_000
 const LAST_PUSH_WAIT_MS: Millis = 500
 
 export interface UseDeps {
@@ -52,8 +49,6 @@ export interface ServerUse {
   pushLast(): Promise<unknown> | undefined
 }
 
-const reports = (member: SerfMember) => hasFeatureLevel(member, USE_RECORD_LEVEL)
-
 export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps, server: RecordingServer): ServerUse {
   const { raft, pools, forwarding, acls, dispatch } = server
   const { store, replica } = raft
@@ -73,36 +68,7 @@ export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps
   const addPage = (page: UsePage) => keeper.addPage(page)
   const peers = new UsePeers({ host, log, datacenter, nodeName, pool: forwarding.calls, record, servers, addPage })
 
-  /** The addresses of the agents whose callers only the servers can record. */
-  let unreported = new Set<string>()
-  let silentSince = new Map<string, Instant>()
-
-  function reviewMembers(): void {
-    const members = present()
-    const now = Math.floor(host.date())
-    const earlier = silentSince
-    const reporting = new Set<string>()
-    unreported = new Set()
-    silentSince = new Map()
-    for (const member of members) {
-      const { name, addr, status } = member
-      if (status !== 'alive') continue
-      if (isSilent(record.notes, name, members.length, now)) silentSince.set(name, earlier.get(name) ?? host.now())
-      const isOverdue = host.now() - (silentSince.get(name) ?? host.now()) > 4 * reportIntervalMs(members.length)
-      ;(reports(member) && !isOverdue ? reporting : unreported).add(addr)
-      if (!reports(member) && now - (record.notes.get('older-agent', name)?.lastAt ?? 0) > OLDER_AGENT_NOTE_MS)
-        record.note({ kind: 'older-agent', name, firstAt: now, lastAt: now })
-    }
-    uses.reporting = reporting.difference(unreported)
-  }
-
-  reviewMembers()
-  pools.onMember('lan', (_, member) => {
-    if (member.status !== 'alive') return
-    if (!reports(member)) unreported.add(member.addr)
-    if (unreported.has(member.addr)) uses.reporting.delete(member.addr)
-    else uses.reporting.add(member.addr)
-  })
+  const reviewMembers = followMembers({ host, pools, uses, record })
   disposables.defer(
     everyAligned(host, INTERVAL_MIN_MS, () => {
       reviewMembers()
@@ -126,7 +92,13 @@ export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps
 
   const load = lazyModule(() => import('./questions.ts'))
   const questions = {
-    ...{ config, host, store, keeper, authorize, storesTokens, whyBehind },
+    config,
+    host,
+    store,
+    keeper,
+    authorize,
+    storesTokens,
+    whyBehind,
     call: dispatch.call,
     members: () => present().map((member) => ({ name: member.name, reports: reports(member) })),
     datacenters: () => forwarding.router.datacenters(),

@@ -2,16 +2,17 @@
  * Passes the reports that this server has received on to the others, so that each has the whole record. A server that
  * has restarted, or could not be reached, also gets what came from third ones, which may be gone by now.
  */
-import { secretsEqual } from '../../../base/logging/secrets.ts'
-import { uuid } from '../../../base/random.ts'
-import { refused } from '../../../model/errors.ts'
+
 import type { Log } from '../../../base/logging/log.ts'
+import { secretsEqual } from '../../../base/logging/secrets.ts'
 import { messageOf } from '../../../base/message-of.ts'
+import { uuid } from '../../../base/random.ts'
 import type { Millis } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import type { UseRecord } from '../../../core/use/record.ts'
 import type { Host } from '../../../host/host.ts'
 import type { UseMergeRequest, UsePage } from '../../../model/cluster/use.ts'
+import { refused } from '../../../model/errors.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
 
 const TIMEOUT_MS: Millis = 10_000

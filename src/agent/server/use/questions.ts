@@ -1,4 +1,5 @@
 /** Answers `Callers.List` and `Callers.NotSeen`, and asks the other datacenters about global tokens. */
+import { pushAll } from '../../../base/data/lists.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Slices } from '../../../base/slices.ts'
 import type { Millis } from '../../../base/text/units.ts'
@@ -53,8 +54,8 @@ export async function listCallers(deps: QuestionsDeps, request: CallersRequest):
     otherDatacenters(deps).map(async (Datacenter) => {
       const other = await ask(deps, 'Callers.List', { ...request, Datacenter, Local: true }, LIST_WAIT_MS)
       if (typeof other === 'string') return void own.Gaps.push(gapOf('datacenter', Datacenter, { Error: other }))
-      own.Callers.push(...other.Callers)
-      own.Gaps.push(...other.Gaps)
+      pushAll(own.Callers, other.Callers)
+      pushAll(own.Gaps, other.Gaps)
       own.Omitted += other.Omitted
       if (other.Since > own.Since) own.Since = other.Since
     }),
@@ -96,7 +97,7 @@ export async function listUnseen(deps: QuestionsDeps, request: UnseenRequest): P
     if (Gaps.some((gap) => gap.Datacenter === Datacenter && (gap.Kind === 'datacenter' || problem === undefined)))
       return
     if (problem !== undefined) Gaps.push(gapOf('datacenter', Datacenter, { Error: problem }))
-    else Gaps.push(...(other as UnseenTokens).Gaps)
+    else pushAll(Gaps, (other as UnseenTokens).Gaps)
   }
 
   for (let at = 0; at < globals.length; at += PAGE_ACCESSORS_MAX) {

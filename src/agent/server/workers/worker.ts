@@ -24,10 +24,10 @@ import { type DnsOptions, makeDns } from '../../../serve/dns.ts'
 import { onceEach } from '../../../serve/dns-log.ts'
 import { bodyBytesMax, makeWorkerHttpHandler } from '../../../serve/http/index.ts'
 import { DenialRecorder } from '../../acl/denials/recorder.ts'
+import { UseRecorder } from '../../dispatch/use/recorder.ts'
 import { dnsOptionsOf, httpOptionsOf, selectionOf, udpReceiver } from '../../network/listener-options.ts'
 import { PendingQueries } from '../../network/pending-queries.ts'
 import { makeHandshakeLog } from '../../network/tls/handshake-log.ts'
-import { UseRecorder } from '../../use/recorder.ts'
 import type { HandedOver, MainApi, Report, WorkerApi, WorkerData } from './protocol.ts'
 import { closeAfter, isLocalRead, isMovable, ReadMeter } from './requests.ts'
 import { SharedStatus } from './shared-status.ts'
@@ -64,8 +64,7 @@ export async function runWorker(data: WorkerData): Promise<void> {
   const callers = new WorkerCallers((usage) => channel.notify('callers', usage))
   const baseHost = nodeHost(log)
   const denials = config.acl.enabled ? new DenialRecorder(baseHost) : undefined
-  const uses = new UseRecorder(baseHost, config.datacenter)
-  callers.onRequest = uses.requested
+  const uses = new UseRecorder(baseHost, config.datacenter, callers)
   uses.onCrowded = () => baseHost.soon(flushCallers)
   const host = { ...baseHost, metrics, callers, denials, uses }
   timeActivities()

@@ -1,11 +1,11 @@
 /** Takes a client agent's reports of use to a server that keeps the record. */
-import type { Millis } from '../../base/text/units.ts'
-import { hasFeatureLevel } from '../../core/gossip/feature-support.ts'
-import type { ServerInfo } from '../../core/gossip/servers.ts'
-import { USE_RECORD_LEVEL } from '../../model/cluster/use.ts'
-import { ConsulError } from '../../model/errors.ts'
-import type { Pools } from '../network/gossip/pools.ts'
-import type { Pool } from '../network/rpc/pool.ts'
+import type { Millis } from '../../../base/text/units.ts'
+import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
+import type { ServerInfo } from '../../../core/gossip/servers.ts'
+import { USE_RECORD_LEVEL } from '../../../model/cluster/use.ts'
+import { ConsulError } from '../../../model/errors.ts'
+import type { Pools } from '../../network/gossip/pools.ts'
+import type { Pool } from '../../network/rpc/pool.ts'
 import type { UseDestination } from './reporter.ts'
 
 const TIMEOUT_MS: Millis = 10_000

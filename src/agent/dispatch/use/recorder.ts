@@ -1,15 +1,15 @@
 /** Notes the uses that one thread serves, until the agent reports them (reporter.ts). */
 
-import type { Callers } from '../../base/metrics/callers.ts'
-import type { CallerKey } from '../../base/metrics/usage-table.ts'
-import type { Index } from '../../base/text/units.ts'
-import { LOOKUPS, type Lookups } from '../../core/use/lookups.ts'
-import { PendingUses } from '../../core/use/pending.ts'
-import type { Host } from '../../host/host.ts'
-import { DNS_OPERATION } from '../../model/acl/denials.ts'
-import type { UseKind, UseVia } from '../../model/cluster/use.ts'
-import type { UseSink } from '../../model/cluster/use-sink.ts'
-import type { Args, Method, Reply } from '../../model/rpc.ts'
+import type { Callers } from '../../../base/metrics/callers.ts'
+import type { CallerKey } from '../../../base/metrics/usage-table.ts'
+import type { Index } from '../../../base/text/units.ts'
+import { LOOKUPS, type Lookups } from '../../../core/use/lookups.ts'
+import { PendingUses } from '../../../core/use/pending.ts'
+import type { Host } from '../../../host/host.ts'
+import { DNS_OPERATION } from '../../../model/acl/denials.ts'
+import type { UseKind, UseVia } from '../../../model/cluster/use.ts'
+import type { UseSink } from '../../../model/cluster/use-sink.ts'
+import type { Args, Method, Reply } from '../../../model/rpc.ts'
 
 /** The operations of the server port, and of the public gRPC ports. All others are HTTP's. */
 const OF_AGENTS = /^(?:RPC |gRPC \/(?:subscribe|hashicorp\.consul\.internal)\.)/
@@ -39,13 +39,13 @@ export class UseRecorder implements UseSink, Lookups {
   #address = ''
   #secret = ''
 
-  constructor(host: Pick<Host, 'date'>, datacenter: string) {
+  constructor(host: Pick<Host, 'date'>, datacenter: string, callers?: Callers) {
+    if (callers !== undefined) callers.onRequest = this.#requested
     this.#date = host.date
     this.#datacenter = datacenter
   }
 
-  /** For `Callers.onRequest`. */
-  readonly requested = ({ method, address, token }: CallerKey): void => {
+  readonly #requested = ({ method, address, token }: CallerKey): void => {
     // The token of DNS is one of the agent's own.
     if (token === null || method === DNS_OPERATION) return
     const via = this.#vias.get(method) ?? this.#learnVia(method)
@@ -82,7 +82,7 @@ export class UseRecorder implements UseSink, Lookups {
   /** What is still open is in use now, however long ago it began. */
   noteWatches(watches: Callers['watches']): void {
     for (const watch of watches) {
-      this.requested(watch)
+      this.#requested(watch)
       watch.noteReads?.()
     }
   }
