@@ -25,6 +25,7 @@ import { type AgentTokens, openTokens } from './acl/tokens.ts'
 import { secretsIn } from './config/input/secrets.ts'
 import { type ConfigFiles, makeReloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
+import { UseRecorder } from './dispatch/use/recorder.ts'
 import type { Bootstrap, BootstrapDeps } from './enrollment/auto-config/bootstrap.ts'
 import { openDns, openHttp } from './listeners.ts'
 import { bindGrpcPorts, type GrpcPorts } from './mesh/grpc/ports.ts'
@@ -38,7 +39,6 @@ import { type Restarter, Restarts } from './operations/restart/restarts.ts'
 import { recordCallers } from './telemetry/callers.ts'
 import { logStalls } from './telemetry/stalls.ts'
 import { startTelemetry } from './telemetry/telemetry.ts'
-import { UseRecorder } from './use/recorder.ts'
 
 export interface Agent extends Caller {
   readonly nodeName: string

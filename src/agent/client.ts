@@ -13,6 +13,7 @@ import { type AclChangeListener, watchAclChanges } from './dispatch/servers/acl-
 import { clientDispatch } from './dispatch/servers/client.ts'
 import { runRouter } from './dispatch/servers/router.ts'
 import { supportedFeatures } from './dispatch/supported-features.ts'
+import { toServers } from './dispatch/use/to-servers.ts'
 import { IdentifiedWrites } from './dispatch/writes/identified-writes.ts'
 import { openPools } from './network/gossip/pools.ts'
 import { withGrpcMethods } from './network/rpc/grpc-calls.ts'
@@ -30,7 +31,6 @@ import { openChecker } from './server/agentless/open-checker.ts'
 import { limitHeapGrowth } from './telemetry/heap-growth.ts'
 import { watchMemory } from './telemetry/memory.ts'
 import { releaseUnusedMemory } from './telemetry/unused-memory.ts'
-import { toServers } from './use/to-servers.ts'
 
 export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const { tokens, tls, bootstrap, enrollment, disposables } = deps

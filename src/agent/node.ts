@@ -29,6 +29,8 @@ import { CONSUL_API_VERSION } from './config/version.ts'
 import type { FeatureGate } from './dispatch/feature-gate.ts'
 import { LockWatches } from './dispatch/reads/lock-watches.ts'
 import { agentTop } from './dispatch/top/agent-top.ts'
+import type { UseRecorder } from './dispatch/use/recorder.ts'
+import { type UseDestination, UseReporter } from './dispatch/use/reporter.ts'
 import { AbandonedWrites, withWriteClient } from './dispatch/writes/abandoned-writes.ts'
 import { EarlierSenders } from './dispatch/writes/earlier-senders.ts'
 import type { IdentifiedWrites } from './dispatch/writes/identified-writes.ts'
@@ -57,8 +59,6 @@ import { type RunningLocal, runLocal } from './services/local.ts'
 import { makeRemoteExec } from './services/remote-exec.ts'
 import { certificateReporter } from './telemetry/certificate-report.ts'
 import { trackLeafExpiry } from './telemetry/leaf-expiry.ts'
-import type { UseRecorder } from './use/recorder.ts'
-import { type UseDestination, UseReporter } from './use/reporter.ts'
 
 /** Dependencies for starting a server or client agent. */
 export interface NodeDeps {
