@@ -119,12 +119,8 @@ export async function startAgentOn(
   const { disposables, ended, stop } = lifecycle
   try {
     const problems = disposables.adopt(keepRecentProblems(baseHost.log, baseHost.now), stopPart)
-    const disk = watchDisk(
-      await baseHost.disk(config.dataDir, config.encryption),
-      config.dataDir,
-      baseHost,
-      baseHost.log,
-    )
+    const opened = await baseHost.disk(config.dataDir, config.encryption)
+    const disk = watchDisk(opened, config.dataDir, baseHost, baseHost.log)
     disposables.defer(disk.stopWatching)
     disposables.adopt(disk, close)
     options.signal?.addEventListener('abort', disk.enforceDeadlines)

@@ -34,8 +34,10 @@ export const LOOKUPS: Table = {
     to.read('service', ServiceName, Boolean(reply?.HealthChecks?.length), 0),
   'Health.ServiceNodes': (to, { ServiceName }, reply) =>
     to.read('service', ServiceName, Boolean(reply?.Nodes?.length), 0),
-  'KVS.Changes': (to, { Key, Now }, reply) =>
-    to.read('prefix', Key, Boolean(reply?.Changes?.length), Now || reply?.ThroughKey ? 0 : (reply?.Through ?? 0)),
+  'KVS.Changes'(to, { Key, Now }, reply) {
+    // `Now` asks only for the present position.
+    if (!Now) to.read('prefix', Key, Boolean(reply?.Changes?.length), reply?.ThroughKey ? 0 : (reply?.Through ?? 0))
+  },
   'KVS.Get': (to, { Key }, reply) => to.read('key', Key, Boolean(reply?.Entries?.length), reply?.Index ?? 0),
   'KVS.List': (to, { Key }, reply) => to.read('prefix', Key, Boolean(reply?.Entries?.length), reply?.Index ?? 0),
   'KVS.ListKeys': (to, { Prefix }, reply) => to.read('key-names', Prefix, Boolean(reply?.Keys?.length), 0),

@@ -40,6 +40,8 @@ export class PendingUses {
   /** The numbers of rows, by secret, and by address and secret. */
   readonly #ofTokens = new Map<string, number>()
   readonly #ofCallers = new Map<string, number>()
+  /** A busy caller's requests come in runs, which then build no key. */
+  #lastRequest: PendingUse | undefined
   readonly #isValid: (secret: string) => boolean
   readonly #onCrowded: () => void
 
@@ -59,6 +61,11 @@ export class PendingUses {
   /** @returns the row that stands for the use, for the caller to note the outcome of a read; undefined if it is merged */
   add(now: WallMs, via: UseVia, address: string, secret: string, kind: UseKind, name: string): PendingUse | undefined {
     if (secret.length > SECRET_CHARS_MAX) return undefined
+    const last = this.#lastRequest
+    if (last?.kind === kind && last.secret === secret && last.address === address && last.via === via) {
+      if (now > last.lastAt) last.lastAt = now
+      return last
+    }
     const start = name.length > NAME_CHARS_MAX ? name.slice(0, NAME_CHARS_MAX + SECRET_CHARS_MAX) : name
     const key = `${via}\0${kind}\0${address}\0${secret}\0${start}`
     const row = this.#rows.get(key)
@@ -75,6 +82,7 @@ export class PendingUses {
         found: false,
       })
     if (now > row.lastAt) row.lastAt = now
+    if (kind === 'request') this.#lastRequest = row
     return row
   }
 
@@ -94,6 +102,7 @@ export class PendingUses {
     const taken = { rows: [...this.#rows.values()], hasDropped: this.#hasDropped }
     for (const table of [this.#rows, this.#ofTokens, this.#ofCallers]) table.clear()
     this.#hasDropped = false
+    this.#lastRequest = undefined
     return taken
   }
 

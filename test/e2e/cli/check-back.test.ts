@@ -63,9 +63,9 @@ test('it finds nothing in a cluster that uses only what Consul has', async () =>
   await put(server, 'config', { Kind: 'service-defaults', Name: 'web', Protocol: 'http' })
   assert.equal((await run(['peering', 'generate-token', '-name=other'], { env: envOf(server) })).code, 0)
   await put(server, 'kv/a')
-  const out =
-    'Nothing was found that Consul 1.16 would reject or lose.\n\nConsul ignores the record of use, so "consul callers" starts anew after a return.\n'
-  assert.deepEqual(await check(server), { code: 0, out, err: '' })
+  const out = 'Nothing was found that Consul 1.16 would reject or lose.\n'
+  const err = 'Note: Consul ignores the record of use ("consul callers"), and adds nothing to it.\n'
+  assert.deepEqual(await check(server), { code: 0, out, err })
 })
 
 test('it says what it could not check, and why', async () => {

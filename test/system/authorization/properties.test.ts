@@ -101,7 +101,7 @@ function plan(seed: number, favored: readonly string[], times: number): [operati
 
 const UUID = /[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}/gi
 const VOLATILE_FIELD =
-  /Index$|^(index|LastContact|LTime|Hash|ContentHash|RecordedSince|Through|Checked|Bytes)$|(Time|At)$/
+  /Index$|^(index|LastContact|LTime|Hash|ContentHash|RecordedSince|Through|Checked|Bytes)$|(Time|At|Since)$/
 
 /** Without indexes, times, ephemeral ports and generated IDs; lists sorted, since such IDs order some of them. */
 function comparable({ status, body }: Exchange, operation: string): unknown {

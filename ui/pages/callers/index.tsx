@@ -77,13 +77,14 @@ interface UsesProps {
 function Uses({ datacenter, of, uses: { Callers, Omitted, Since, Gaps }, readAt, isOld }: UsesProps) {
   const texts = useCallerTexts()
   const columns: (Column<CallerUse> | false)[] = [
-    { id: 'last', header: texts.lastSeen, cell: ({ LastTime }) => <RelativeTime time={LastTime} /> },
+    { id: 'last', header: texts.lastSeen, width: '8rem', cell: ({ LastTime }) => <RelativeTime time={LastTime} /> },
     { id: 'use', header: texts.use, cell: (use) => <Use use={use} isOld={isOld} /> },
     { id: 'via', header: texts.via, cell: ({ Via }) => texts.vias[Via] ?? Via },
-    { id: 'address', header: texts.address, cell: ({ Address }) => Address },
+    { id: 'address', header: texts.address, width: '9rem', cell: ({ Address }) => Address },
     {
       id: 'agent',
       header: texts.agent,
+      width: '9rem',
       cell: ({ Node, Datacenter }) => (
         <>
           {Node} {Datacenter !== datacenter && <Badge>{Datacenter}</Badge>}

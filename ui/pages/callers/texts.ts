@@ -55,7 +55,7 @@ export const useCallerTexts = defineTexts({
       query: 'Prepared query',
     },
   },
-  zh: {
+  'zh-CN': {
     title: '调用方',
     help: '谁使用过它、来自何处、最近一次是何时。记录可能滞后一分钟，本页不会自动更新。',
     refresh: '刷新',

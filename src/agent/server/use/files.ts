@@ -14,6 +14,8 @@ import { crc32 } from '../../../wire/zlib.ts'
 const FOLDER = 'callers'
 const FILE_NAME = /^(\d{12})\.page$/
 const SPARE_FILES = 32
+/** About what a page of usual rows takes in the record. */
+const PAGE_HEAP_BYTES = 500_000
 const CRC_BYTES = 4
 
 const pathOf = (number: number) => `${FOLDER}/${String(number).padStart(12, '0')}.page`
@@ -31,7 +33,9 @@ export class UseFiles {
   readonly #deps: UseFilesDeps
   #numbers: number[] = []
   #savedSeq = 0
-  /** The number of files when the record was last written anew. */
+  /** Whether what was reported during the load is still to be saved. It is among the changes up to `savedSeq`. */
+  #lacksOwn = false
+  /** The number of files that the record needed at the load, or when it was last written anew. */
   #neededFiles = 0
 
   constructor(deps: UseFilesDeps) {
@@ -44,6 +48,7 @@ export class UseFiles {
     const names = await disk.listFiles(FOLDER)
     this.#numbers = names.flatMap((name) => FILE_NAME.exec(name)?.[1] ?? []).map(Number)
     this.#numbers.sort((a, b) => a - b)
+    let isIntact = true
     for (const number of this.#numbers) {
       signal.throwIfAborted()
       const bytes = await disk.readFile(pathOf(number)).catch(ignoreCorruption)
@@ -53,16 +58,24 @@ export class UseFiles {
         log.warn('a file of the record of use is damaged, so the record starts anew', { file: pathOf(number) })
         const now = Math.floor(host.date())
         record.note({ kind: 'lost', name: '', firstAt: now, lastAt: now })
+        isIntact = false
       }
     }
+    // Writing it anew removes a damaged file.
+    if (!isIntact || this.#numbers.length === 0) return
+    this.#savedSeq = record.seq
+    this.#lacksOwn = true
+    this.#neededFiles = Math.ceil(record.bytes / PAGE_HEAP_BYTES)
   }
 
   /** Call after `load`. @returns the number of files that it has written */
   async save(): Promise<number> {
     const { host, disk, record } = this.#deps
     const { seq } = record
-    const changesAfter = (after: number) => host.scheduler.run(record.changes(after, false), undefined, 'background')
+    const changesAfter = (after: number, onlyOwn = false) =>
+      host.scheduler.run(record.changes(after, onlyOwn), undefined, 'background')
     let pages = await changesAfter(this.#savedSeq)
+    if (this.#lacksOwn) pages = pages.concat(await changesAfter(0, true))
     const isAnew = this.#savedSeq === 0 || this.#numbers.length + pages.length > 2 * this.#neededFiles + SPARE_FILES
     if (isAnew && this.#savedSeq > 0) pages = await changesAfter(0)
     const earlier = [...this.#numbers]
@@ -78,6 +91,7 @@ export class UseFiles {
       throw error
     }
     this.#savedSeq = seq
+    this.#lacksOwn = false
     if (isAnew) {
       this.#neededFiles = pages.length
       await this.#remove(earlier)

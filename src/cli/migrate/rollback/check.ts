@@ -30,8 +30,8 @@ export async function checkRollback(io: Io, consul: Consul, options: CheckOption
   else {
     io.out(formatFindings(findings) || 'Nothing was found that Consul 1.16 would reject or lose.')
     if (agent.isClient) io.out(`\nThis is a client agent. To check ${STORED_DATA}, run this on a server.`)
-    // Every server has one, and no client depends on it, so it is no finding.
-    if (agent.isServer) io.out('\nConsul ignores the record of use, so "consul callers" starts anew after a return.')
   }
+  // Every server has one, and no client depends on it, so it is no finding.
+  if (agent.isServer) io.err('Note: Consul ignores the record of use ("consul callers"), and adds nothing to it.')
   return findings.length === 0 ? 0 : 2
 }
