@@ -1,7 +1,9 @@
 /** Tells what has used a token lately, for the commands that end one. */
+
 import type { CallerUse, Consul } from '../../api/index.ts'
 import { ignoreError } from '../../base/ignore-error.ts'
 import type { Millis } from '../../base/text/units.ts'
+import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import type { Io } from '../command-types.ts'
 import { escapeText } from '../kv/display.ts'
 import { gapText, toSeconds, useText, viaText } from './use-text.ts'
@@ -17,6 +19,8 @@ const LINES_MAX = 10
  * there is neither, or if the record cannot be read in time. It never rejects. Call it while the token still exists.
  */
 export async function reportTokenUse(io: Pick<Io, 'err'>, consul: Consul, accessor: string): Promise<void> {
+  // It can be neither deleted nor rotated.
+  if (accessor === ANONYMOUS_TOKEN_ID) return
   const lines = await consul.callers
     .list({ accessor }, { signal: AbortSignal.timeout(TIMEOUT_MS) })
     .then(({ Callers, Gaps }) => {
