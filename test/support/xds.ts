@@ -154,12 +154,17 @@ function deepFreeze<T>(value: T): T {
 
 /**
  * Compares a value, such as the part of `Generated` that a case is about, with a YAML file. For brevity the file has
- * `TD` for the trust domain, no prefix in type URLs, and no empty lists at the top level.
+ * `TD` for the trust domain, no prefix in type URLs, no empty lists at the top level, and not the
+ * `routedServices`, which Envoy does not get.
  */
 export function assertGolden(file: URL, value: object): void {
   const parts = Array.isArray(value)
     ? value
-    : Object.fromEntries(Object.entries(value).filter(([, part]) => !Array.isArray(part) || part.length > 0))
+    : Object.fromEntries(
+        Object.entries(value).filter(
+          ([name, part]) => name !== 'routedServices' && (!Array.isArray(part) || part.length > 0),
+        ),
+      )
   const text = stringify(parts, { aliasDuplicateObjects: false, lineWidth: 0 })
     .replaceAll(TRUST_DOMAIN, 'TD')
     .replaceAll(TRUST_DOMAIN.replace('.', '\\.'), 'TD')

@@ -30,6 +30,14 @@ const POLL = { Node: NODE, Instance: '', Settings: { ESMService: '', NodeProbes:
 /** The arguments of each case, and the permissions that it needs if those are not the method's in the table. */
 const CASES: Partial<Record<Method, [args: object, ...permissions: string[]][]>> = {
   'KVS.Restore': [[{ Key: 'unchanged', At: 1 }]],
+  'Callers.List': [
+    [{ Of: 'accessor', Name: randomUUID() }, 'acl:read'],
+    [{ Of: 'key', Name: 'a' }, 'key:write'],
+    [{ Of: 'key', Name: 'a/' }, 'key:write'],
+    [{ Of: 'service', Name: 'web' }, 'service:write'],
+  ],
+  'Callers.NotSeen': [[{ ForMs: 1000, Accessors: [] }]],
+  'Callers.Report': [[{ Node: NODE, Uses: [] }]],
   'Agentless.Poll': [[POLL]],
   'Internal.EventFire': [[{ Name: 'deploy' }]],
   'Internal.KeyringOperation': [
