@@ -33,7 +33,7 @@ export interface UseDestination {
 
 export interface ReporterDeps {
   config: Pick<RuntimeConfig, 'nodeName' | 'datacenter' | 'acl' | 'server'>
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'log'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'log'>
   uses: UseRecorder
   callers: RecentCallers
   tokens: AgentTokens
@@ -69,7 +69,9 @@ export class UseReporter {
     const carried = carryOver.keep('pending-uses', () => uses.pending.take())
     if (carried !== undefined) uses.pending.merge(carried)
     this.#cancel = () => {}
-    this.#schedule(host.random.float() * reportIntervalMs(node.members()))
+    // The name spreads the reports of agents that start together.
+    const hash = [...deps.config.nodeName].reduce((sum, char) => Math.imul(sum ^ char.charCodeAt(0), 0x9e3779b1), 1)
+    this.#schedule(((hash >>> 0) / 2 ** 32) * reportIntervalMs(node.members()))
   }
 
   /** Reports now, unless that has been asked for too often. Never rejects, and waits only briefly. */

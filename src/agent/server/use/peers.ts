@@ -44,17 +44,20 @@ export class UsePeers {
   readonly #deps: PeersDeps
   /** By name. */
   readonly #peers = new Map<string, Peer>()
-  readonly #epoch: string
-  readonly #secret: string
+  #ids: { epoch: string; secret: string } | undefined
 
   constructor(deps: PeersDeps) {
     this.#deps = deps
-    this.#epoch = uuid(deps.host.random)
-    this.#secret = uuid(deps.host.random)
+  }
+
+  /** Drawn on first use, since a single server needs none. */
+  get #own(): { epoch: string; secret: string } {
+    this.#ids ??= { epoch: uuid(this.#deps.host.random), secret: uuid(this.#deps.host.random) }
+    return this.#ids
   }
 
   isOwnSecret(secret: string): boolean {
-    return secretsEqual(this.#secret, secret)
+    return secretsEqual(this.#own.secret, secret)
   }
 
   /** No token tells a server from other callers, so the sender must confirm its secret at its gossip address. */
@@ -67,8 +70,8 @@ export class UsePeers {
         throw refused('only the servers of this datacenter pass on the record of use')
       this.#peerOf(From).secret = Secret
     }
-    if (Epoch === this.#epoch) await addPage({ Rows, Notes })
-    return { Epoch: this.#epoch }
+    if (Epoch === this.#own.epoch) await addPage({ Rows, Notes })
+    return { Epoch: this.#own.epoch }
   }
 
   #peerOf(name: string): Peer {
@@ -101,7 +104,7 @@ export class UsePeers {
 
   async #send({ address }: ServerInfo, peer: Peer): Promise<void> {
     const { host, datacenter, nodeName, pool, record } = this.#deps
-    const sender = { Datacenter: datacenter, From: nodeName, Secret: this.#secret }
+    const sender = { Datacenter: datacenter, From: nodeName, Secret: this.#own.secret }
     /** A server ignores a page that is meant for its previous process. */
     async function isAccepted(page: UsePage): Promise<boolean> {
       const args = { ...sender, Epoch: peer.epoch, ...page }
