@@ -25,6 +25,7 @@ import { type AgentTokens, openTokens } from './acl/tokens.ts'
 import { secretsIn } from './config/input/secrets.ts'
 import { type ConfigFiles, makeReloads } from './config/reload.ts'
 import type { RuntimeConfig } from './config/runtime.ts'
+import { UseRecorder } from './dispatch/use/recorder.ts'
 import type { Bootstrap, BootstrapDeps } from './enrollment/auto-config/bootstrap.ts'
 import { openDns, openHttp } from './listeners.ts'
 import { bindGrpcPorts, type GrpcPorts } from './mesh/grpc/ports.ts'
@@ -110,9 +111,7 @@ export async function startAgentOn(
   baseHost: Host,
   options: StartOptions = {},
 ): Promise<StartedAgent> {
-  const hideSecrets = ({ settings }: RuntimeConfig) => {
-    for (const secret of secretsIn(settings)) baseHost.log.secrets.hide(secret)
-  }
+  const hideSecrets = secretsHider(baseHost)
   let config = initialConfig
   hideSecrets(config)
   const { carryOver = new CarryOver() } = options
@@ -120,12 +119,8 @@ export async function startAgentOn(
   const { disposables, ended, stop } = lifecycle
   try {
     const problems = disposables.adopt(keepRecentProblems(baseHost.log, baseHost.now), stopPart)
-    const disk = watchDisk(
-      await baseHost.disk(config.dataDir, config.encryption),
-      config.dataDir,
-      baseHost,
-      baseHost.log,
-    )
+    const opened = await baseHost.disk(config.dataDir, config.encryption)
+    const disk = watchDisk(opened, config.dataDir, baseHost, baseHost.log)
     disposables.defer(disk.stopWatching)
     disposables.adopt(disk, close)
     options.signal?.addEventListener('abort', disk.enforceDeadlines)
@@ -136,7 +131,8 @@ export async function startAgentOn(
     options.measuring?.(() => registry.latest())
     const callers = recordCallers(baseHost, disposables)
     const { log } = disposables.adopt(limitRepeatedErrors(baseHost, baseHost.log), stopPart)
-    const host = { ...baseHost, log, metrics: registry, callers, paths: new Paths() }
+    const uses = new UseRecorder(baseHost, config.datacenter, callers)
+    const host = { ...baseHost, log, metrics: registry, callers, uses, paths: new Paths() }
     options.identified?.(nodeId, await hasGossipKey(config, disk))
     const stopAgent = (failure?: Error) => void stop(failure).catch(ignoreError('`ended` rejects with it'))
     const credentials = await openCredentials({ config, host, disk, carryOver, stopAgent, disposables }, options)
@@ -173,6 +169,7 @@ export async function startAgentOn(
       configFiles,
       registry,
       callers,
+      uses,
       denials: await recordDenials(config, host),
       problems,
       disposables,
@@ -305,6 +302,9 @@ function makeLifecycle(config: RuntimeConfig, host: Host) {
     const announcement = restarts?.disable(isRestart)
     try {
       if (announcement !== undefined) await announcement
+      // A restart carries the uses over.
+      const report = failure === undefined && !isRestart ? node?.reportLastUses() : undefined
+      if (report !== undefined) await report
       const handover = failure === undefined ? node?.handOver?.() : undefined
       if (handover !== undefined) await handover
       await end()
@@ -373,4 +373,10 @@ function urlOf(scheme: 'http' | 'https', listener: Listener | undefined): string
   if (listener === undefined) return ''
   const { host, port } = listener.address
   return socketPath(host) === undefined ? `${scheme}://${joinHostPort(host, port)}` : host
+}
+
+function secretsHider({ log }: Host): (config: RuntimeConfig) => void {
+  return ({ settings }) => {
+    for (const secret of secretsIn(settings)) log.secrets.hide(secret)
+  }
 }

@@ -13,6 +13,7 @@ import { type AclChangeListener, watchAclChanges } from './dispatch/servers/acl-
 import { clientDispatch } from './dispatch/servers/client.ts'
 import { runRouter } from './dispatch/servers/router.ts'
 import { supportedFeatures } from './dispatch/supported-features.ts'
+import { toServers } from './dispatch/use/to-servers.ts'
 import { IdentifiedWrites } from './dispatch/writes/identified-writes.ts'
 import { openPools } from './network/gossip/pools.ts'
 import { withGrpcMethods } from './network/rpc/grpc-calls.ts'
@@ -84,11 +85,12 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   disposables.adopt(views, stop)
 
   const boundsUnverified = config.acl.enabled && config.acl.defaultPolicy === 'deny'
-  const { backend, cache, leafCerts, local, opened, leave, rejectRequests } = await runCommon(agent, {
+  const { backend, cache, leafCerts, local, reporter, opened, leave, rejectRequests } = await runCommon(agent, {
     pools,
     caller: makeGate(views, { host, resolveToken, boundsUnverified }),
     snapshot: views.snapshot,
     servers: pool,
+    useDestination: toServers(pool, pools, () => router.of(datacenter)),
     resolveToken,
     features,
     writes,
@@ -128,6 +130,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     opened,
     joinAtStart: pools.joinAtStart,
     leave,
+    reportLastUses: () => reporter.reportLast(),
     rejectRequests() {
       dispatch.stop()
       views.stop()

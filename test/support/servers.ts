@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { openTokens } from '../../src/agent/acl/tokens.ts'
 import { loadConfig } from '../../src/agent/config/build.ts'
 import { makeReloads } from '../../src/agent/config/reload.ts'
+import { UseRecorder } from '../../src/agent/dispatch/use/recorder.ts'
 import { openTls } from '../../src/agent/network/tls/tls.ts'
 import type { RunningNode } from '../../src/agent/node.ts'
 import { Restarts } from '../../src/agent/operations/restart/restarts.ts'
@@ -196,6 +197,7 @@ function makeMember(
         reloads: makeReloads(host.log, undefined),
         registry,
         callers: new RecentCallers(host.date()),
+        uses: new UseRecorder(host, config.datacenter),
         stopAgent: () => {},
       })
       running.opened()

@@ -29,10 +29,14 @@ export const TOKEN_FIELDS = [
 ] as Fields<AclToken>
 const LISTED_FIELDS = [
   ...[...HEAD, ...GRANTS, 'Local', 'AuthMethod?', 'ExpirationTime?', 'SuccessorID?', 'CreateTime', 'Hash', ...TENANCY],
-] as Fields<AclTokenListed>
+  'NotSeenSince?',
+] as Fields<ShownToken>
+
+/** `token list -not-seen` adds the field. */
+type ShownToken = AclTokenListed & { NotSeenSince?: string }
 
 /** The token's fields, without its policies, roles and identities. */
-export function tokenHead(token: AclTokenListed, meta?: boolean): string {
+export function tokenHead(token: ShownToken, meta?: boolean): string {
   const { AccessorID, SecretID, Description, Local, AuthMethod, CreateTime, ExpirationTime } = token
   const expires = ExpirationTime !== undefined && !ZERO_TIME.test(ExpirationTime)
   const rows: Row[] = [
@@ -46,6 +50,7 @@ export function tokenHead(token: AclTokenListed, meta?: boolean): string {
     ['Create Time', formatGoTime(CreateTime)],
     ...(expires ? [['Expiration Time', formatGoTime(ExpirationTime)] as Row] : []),
     ...(token.SuccessorID ? [['Rotated To', token.SuccessorID] as Row] : []),
+    ...(token.NotSeenSince ? [['Not Seen Since', formatGoTime(token.NotSeenSince)] as Row] : []),
     ...metaRows(meta, token),
   ]
   return labelled(rows, WIDTH)
@@ -64,7 +69,7 @@ export function showToken(io: Io, flags: OutputFlags, token: AclToken): number {
   )
 }
 
-export function showTokens(io: Io, flags: OutputFlags, tokens: AclTokenListed[]): number {
+export function showTokens(io: Io, flags: OutputFlags, tokens: ShownToken[]): number {
   return show(
     io,
     flags,

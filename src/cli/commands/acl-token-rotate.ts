@@ -5,6 +5,7 @@ import { tokenAccessor } from '../acl/ids.ts'
 import { formatGoTime } from '../acl/lines.ts'
 import { TOKEN_META } from '../acl/token-flags.ts'
 import { showToken } from '../acl/token-text.ts'
+import { reportTokenUse } from '../acl/token-use.ts'
 import { command, fail } from '../command.ts'
 import { durationFlag, FORMAT, formatProblem, stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
@@ -32,11 +33,13 @@ export const commands = {
       if (problem !== undefined) return fail(io, problem)
       return runWithAgent(io, flags, async (consul) => {
         const accessor = await withContext('Error determining token ID', tokenAccessor(consul, prefix))
+        await reportTokenUse(io, consul, accessor)
         const rotation = consul.acl.tokens.rotate(accessor, `${BigInt(grace)}ns`)
         const { GraceEndTime, ...successor } = await withContext(`Error rotating token ${quoteGo(accessor)}`, rotation)
         const code = showToken(io, flags, successor)
         io.err(`Token ${quoteGo(accessor)} ends at ${formatGoTime(GraceEndTime)}.`)
         if (successor.ExpirationTime) io.err(`Its successor expires at ${formatGoTime(successor.ExpirationTime)}.`)
+        io.err('Register its instances again, unless they send heartbeats to an agent of this release.')
         return code
       })
     },

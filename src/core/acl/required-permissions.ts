@@ -203,6 +203,12 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Operator.AutopilotSetConfiguration': OPERATOR_WRITE,
   'Operator.ServerHealth': OPERATOR_READ,
   'Operator.AutopilotState': OPERATOR_READ,
+  // Only servers make these two, and prove that with a secret of their own.
+  'Callers.Confirm': NO_PERMISSIONS,
+  'Callers.Merge': NO_PERMISSIONS,
+  'Callers.List': requires('acl:read', 'key:write', 'service:write'),
+  'Callers.NotSeen': ACL_READ,
+  'Callers.Report': requires('node:write'),
   'Operator.Denials': requires('agent:read'),
   'Operator.Diagnose': requires('agent:read'),
   'Operator.DismissServer': OPERATOR_WRITE,

@@ -64,7 +64,8 @@ test('it finds nothing in a cluster that uses only what Consul has', async () =>
   assert.equal((await run(['peering', 'generate-token', '-name=other'], { env: envOf(server) })).code, 0)
   await put(server, 'kv/a')
   const out = 'Nothing was found that Consul 1.16 would reject or lose.\n'
-  assert.deepEqual(await check(server), { code: 0, out, err: '' })
+  const err = 'Note: Consul ignores the record of use ("consul callers"), and adds nothing to it.\n'
+  assert.deepEqual(await check(server), { code: 0, out, err })
 })
 
 test('it says what it could not check, and why', async () => {

@@ -18,6 +18,7 @@ import {
 import { adopt, useOwnToken } from '../../login/identity.ts'
 import { navigate } from '../../router.ts'
 import { settings } from '../../settings.ts'
+import { Callers, callersTab } from '../callers/index.tsx'
 import { type TokenAccess, useTokenAccess } from './delegation.ts'
 import { Denials } from './denials.tsx'
 import { DocumentForm, useDocument } from './document-form.tsx'
@@ -45,7 +46,8 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
   const isAnonymous = id === ANONYMOUS_TOKEN_ID
   const isExplain = id !== undefined && rest[0] === 'permissions'
   const isDenials = id !== undefined && rest[0] === 'denials'
-  const isForm = !isExplain && !isDenials
+  const isCallers = id !== undefined && rest[0] === 'callers'
+  const isForm = !isExplain && !isDenials && !isCallers
   const denialsTab = {
     label: texts.denials.title,
     href: aclLink(datacenter, 'tokens', id ?? '', 'denials'),
@@ -86,6 +88,7 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
             { label: texts.details, href: linkTo(id), current: isForm },
             { label: texts.permissions, href: aclLink(datacenter, 'tokens', id, 'permissions'), current: isExplain },
             ...(settings.snapshot ? [] : [denialsTab]),
+            callersTab(aclLink(datacenter, 'tokens', id, 'callers'), isCallers),
           ]}
         />
       )}
@@ -94,6 +97,8 @@ export function TokenPage({ datacenter, id, rest }: ObjectProps) {
           <Explain datacenter={datacenter} accessor={id} />
           <EffectiveRules datacenter={datacenter} accessor={id} />
         </>
+      ) : isCallers ? (
+        <Callers datacenter={datacenter} of={{ accessor: id }} />
       ) : isDenials ? (
         <Denials datacenter={datacenter} accessor={id} />
       ) : (
