@@ -167,6 +167,7 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/acl/login-identity.test.ts',
   'test/e2e/acl/registration-tokens.test.ts',
   'test/e2e/acl/rotation.test.ts',
+  'test/e2e/acl/teams.test.ts',
   'test/e2e/agent/answers.test.ts',
   'test/e2e/agent/client-streaming.test.ts',
   'test/e2e/agent/instance-selection.test.ts',

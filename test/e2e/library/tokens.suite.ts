@@ -172,28 +172,31 @@ export function tokensSuite(kind: Kind): void {
       assert.equal((await next).value.lost.aborted, false)
     })
 
-    test('streams go on with the next token', { skip: kind !== 'ours' && 'Consul has no such streams' }, async (t) => {
-      const { issue } = await policy('feed', rule('key_prefix', 'feed/'))
-      let token = await issue()
-      const { kv, followMany } = connect({ address, token: async () => token.SecretID })
-      await root.kv.retention.set('feed/', { versions: 10 })
-      const stop = new AbortController()
-      t.after(() => stop.abort())
-      const changes = kv
-        .changes('feed/', { after: await kv.position('feed/'), signal: stop.signal })
-        [Symbol.asyncIterator]()
-      const reads = followMany(['/v1/kv/feed/a?raw'], { signal: stop.signal })[Symbol.asyncIterator]()
-      assert.equal((await reads.next()).value.Kind, 'not-found')
-      for (const value of ['one', 'two', 'three']) {
-        await root.kv.put('feed/a', value)
-        assert.equal(new TextDecoder().decode((await changes.next()).value.Value), value)
-        for (let read = await reads.next(); read.value.Body !== value; read = await reads.next())
-          assert.notEqual(read.value.Kind, 'failure')
-        const old = token
-        token = await issue()
-        await root.acl.tokens.delete(old.AccessorID)
-      }
-    })
+    // Consul has no such streams.
+    if (kind === 'ours') {
+      test('streams go on with the next token', async (t) => {
+        const { issue } = await policy('feed', rule('key_prefix', 'feed/'))
+        let token = await issue()
+        const { kv, followMany } = connect({ address, token: async () => token.SecretID })
+        await root.kv.retention.set('feed/', { versions: 10 })
+        const stop = new AbortController()
+        t.after(() => stop.abort())
+        const changes = kv
+          .changes('feed/', { after: await kv.position('feed/'), signal: stop.signal })
+          [Symbol.asyncIterator]()
+        const reads = followMany(['/v1/kv/feed/a?raw'], { signal: stop.signal })[Symbol.asyncIterator]()
+        assert.equal((await reads.next()).value.Kind, 'not-found')
+        for (const value of ['one', 'two', 'three']) {
+          await root.kv.put('feed/a', value)
+          assert.equal(new TextDecoder().decode((await changes.next()).value.Value), value)
+          for (let read = await reads.next(); read.value.Body !== value; read = await reads.next())
+            assert.notEqual(read.value.Kind, 'failure')
+          const old = token
+          token = await issue()
+          await root.acl.tokens.delete(old.AccessorID)
+        }
+      })
+    }
 
     for (const who of ['named', 'anonymous']) {
       test(`watchPrefix keeps and reports hidden keys, and drops deleted ones, for the ${who} token`, async (t) => {
