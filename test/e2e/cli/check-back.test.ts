@@ -1,6 +1,5 @@
 /** `consul migrate check -back` with real agents: what it names, what it cannot see, and what Consul then does. */
 import assert from 'node:assert/strict'
-import { generateKeyPairSync } from 'node:crypto'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -9,6 +8,7 @@ import { run } from '../../../src/cli/canned.suite.ts'
 import type { Finding } from '../../../src/cli/migrate/rollback/finding.ts'
 import { FATES } from '../../../src/cli/migrate/rollback/uses.ts'
 import { FEATURES, type Feature } from '../../../src/model/features.ts'
+import { newKey, sign } from '../../support/identity-providers.ts'
 import { type AgentProcess, freePorts, runCommand, startAgentProcess } from '../../support/process.ts'
 import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
@@ -115,13 +115,16 @@ test('it needs no leader', async () => {
 })
 
 test('it names each stored feature, without terminal controls', async () => {
-  const { publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' })
-  const Config = { JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' })] }
+  const key = newKey()
+  const Config = { JWTValidationPubKeys: [key.pem] }
   const TemplatedPolicies = [{ TemplateName: 'builtin/service', TemplateVariables: { Name: 'web' } }]
   const register = (more: object) => put(server, 'catalog/register', { Node: 'far', Address: '127.0.0.1', ...more })
   await put(server, 'acl/token', { SecretID: TEMPLATED, Name: 'named', TemplatedPolicies })
   await put(server, 'acl/auth-method', { Name: 'jwt', Type: 'jwt', Config })
   await put(server, 'acl/binding-rule', { AuthMethod: 'jwt', BindType: 'policy', BindName: 'agents' })
+  const login = JSON.stringify({ AuthMethod: 'jwt', BearerToken: await sign(key, { sub: 'ada' }) })
+  assert.equal((await server.http('POST', '/v1/acl/login', login)).status, 200)
+  await put(server, 'acl/policy', { Name: 'delegate', Rules: 'role_prefix "pay-" { policy = "write" }' })
   await register({
     Service: { ID: 'a\u001b[2J\nb', Service: 'api', Ports: [{ Name: 'http', Port: 81, Default: true }] },
   })

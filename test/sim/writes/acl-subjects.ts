@@ -34,6 +34,8 @@ const tokens: Subject = {
     setToken(true),
     setToken(false),
     () => call('ACL.TokenClone', { ACLToken: { ...EMPTY_TOKEN, AccessorID } }),
+    // The grace period outlasts the run.
+    () => call('ACL.TokenRotate', { TokenID: AccessorID, Grace: 86_400e9 }),
     () => call('ACL.TokenDelete', { TokenID: AccessorID }),
     (c) => {
       const DirEnt = anEntry({ Key: 'guarded', Value: Buffer.from(`${c.serial()}`) })

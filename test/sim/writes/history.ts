@@ -47,7 +47,7 @@ export function call<M extends Method>(
 const UUID = /[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}/g
 /** What depends on the log's indexes, the clock or the answering server. */
 const INCIDENTAL =
-  /^(Index|(Create|Modify|Policy|Status)Index|Hash|(Create|LegacyCreate|LegacyUpdate)Time|(Cre|Upd)atedAt|LastContact|KnownLeader|SourceDatacenter|What|fromEntry)$/
+  /^(Index|(Create|Modify|Policy|Status)Index|Hash|(Create|LegacyCreate|LegacyUpdate|Expiration|GraceEnd)Time|(Cre|Upd)atedAt|LastContact|KnownLeader|SourceDatacenter|What|fromEntry)$/
 
 /** Leaves out empty values, since codecs differ in which they omit, and sorts lists, since many are ordered by ID. */
 function canonical(value: unknown): string {
