@@ -182,7 +182,10 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   if (enrollment !== undefined) duties.push(enrollment.duty)
   const leaderDeps = { raft, pools, forwarding, dispatch, ownStats, writeQueues, internalToken, duties, enrollment }
   const leader = openLeader(agent, leaderDeps)
-  snapshots.afterRestore(leader.reassert)
+  snapshots.afterRestore(() => {
+    use.noteRestore()
+    return leader.reassert()
+  })
   agentless.attach(leader)
   const handlers = {
     ...serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, self: backend.self }),

@@ -196,8 +196,9 @@ export class DnsReads {
 
   /** Notes the use, and counts replies that were stale but within `max_stale`. */
   #count({ query }: Lookup, rpc: DnsRequest, reply: DnsReply): void {
-    if (rpc.method === 'Recurse' || typeof reply === 'string' || !('LastContact' in reply)) return
+    if (rpc.method === 'Recurse') return
     this.#uses?.replied('dns', query.clientIp ?? '', rpc.method, rpc.args, reply as RpcReply)
+    if (typeof reply === 'string' || !('LastContact' in reply)) return
     const { LastContact } = reply
     if (LastContact > STALE_NANOS_MIN && LastContact <= this.#options.zone.maxStaleMs * NANOS_PER_MS)
       this.#staleReplies.add(1)

@@ -197,6 +197,53 @@ test('an agent that cannot report is named, and the servers record its calls', (
     assert.deepEqual([brief(later, 'Via'), later.Gaps], [['http', 'rpc'], []], 'it has kept what it could not report')
   }))
 
+test('an agent that has left without reporting is still named', () =>
+  runIn(new Site(), async (site) => {
+    const app = await site.token('key_prefix "" { policy = "read" }')
+    const at = site.servers[0]!
+    const [mute, brief] = [site.add('mute', {}), site.add('brief', {})]
+    await Promise.all([mute.start(), brief.start()])
+    const setToken = () => site.send('PUT /v1/agent/token/agent', { Token: app.SecretID }, { at: mute })
+    await site.until('a token without node:write', async () => (await setToken()).startsWith('200'))
+    for (const client of [mute, brief]) {
+      await site.until('a read', async () => (await site.as(app, 'GET /v1/kv/a', '', client)).startsWith('404'))
+      await site.send('PUT /v1/agent/leave', '', { at: client })
+    }
+    await site.sleep(200_000)
+    const { Callers, Gaps } = await site.callers('key=a', { at })
+    assert.deepEqual(
+      Callers.map(({ Node }) => Node),
+      ['brief'],
+    )
+    assert.deepEqual(
+      Gaps.map(({ Kind, Nodes }) => [Kind, Nodes]),
+      [['silent-agents', ['mute']]],
+    )
+  }))
+
+test('an agent reports again what a server had when it crashed', () =>
+  runIn(new Site(), async (site) => {
+    const app = await site.token('key_prefix "" { policy = "read" }')
+    await site.as(app, 'GET /v1/kv/a')
+    assert.equal((await site.callers('key=a')).Callers.length, 1)
+    site.servers[0]!.crash()
+    await site.servers[0]!.start()
+    await site.writable()
+    await site.sleep(SPREAD_MS)
+    assert.equal((await site.callers('key=a')).Callers.length, 1)
+  }))
+
+test("lookups of a virtual IP and of an agent's own instances count", () =>
+  runIn(new Site(), async (site) => {
+    for (const Name of ['named', 'one']) await site.send('PUT /v1/agent/service/register', { Name, ID: `${Name}-1` })
+    await site.send('PUT /v1/agent/token/dns', { Token: ROOT })
+    await site.send('GET /v1/agent/health/service/name/named')
+    await site.send('GET /v1/agent/health/service/id/one-1')
+    await site.lookUp('meshed.virtual.consul')
+    for (const [name, via] of Object.entries({ named: 'http', one: 'http', meshed: 'dns' }))
+      assert.deepEqual(brief(await site.callers(`service=${name}`), 'Via'), [via], name)
+  }))
+
 test('the record takes no log entry, and survives elections, crashes and the replacement of every server', () =>
   runIn(new Site(3), async (site) => {
     const app = await site.token('key_prefix "" { policy = "read" }')

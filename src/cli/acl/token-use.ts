@@ -1,12 +1,12 @@
 /** Tells what has used a token lately, for the commands that end one. */
 
-import type { CallerUse, Consul } from '../../api/index.ts'
-import { ignoreError } from '../../base/ignore-error.ts'
+import { ApiError, type CallerUse, type Consul } from '../../api/index.ts'
+import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import type { Io } from '../command-types.ts'
 import { escapeText } from '../kv/display.ts'
-import { gapText, toSeconds, useText, viaText } from './use-text.ts'
+import { gapText, toSeconds, useText, viaText, whyNoRecord } from './use-text.ts'
 
 /** The servers wait two seconds for another datacenter. */
 const TIMEOUT_MS: Millis = 2800
@@ -15,8 +15,8 @@ const LATELY_DAYS = 30
 const LINES_MAX = 10
 
 /**
- * Prints to standard error where the token is stored, and who has sent it in the last 30 days. It prints nothing if
- * there is neither, or if the record cannot be read in time. It never rejects. Call it while the token still exists.
+ * Prints to standard error where the token is stored, and who has sent it in the last 30 days. It also says what the
+ * record could not see, unless the cluster keeps none. It never rejects. Call it while the token still exists.
  */
 export async function reportTokenUse(io: Pick<Io, 'err'>, consul: Consul, accessor: string): Promise<void> {
   // It can be neither deleted nor rotated.
@@ -29,15 +29,18 @@ export async function reportTokenUse(io: Pick<Io, 'err'>, consul: Consul, access
       const sent = latestOfEachCaller(
         Callers.filter((use) => use.Via !== 'stored' && Date.parse(use.LastTime) >= since),
       )
-      if (stored.length + sent.length === 0) return []
       return [
         ...section(`Token ${accessor} is stored in:`, stored),
         ...section(`Token ${accessor} was used in the last ${LATELY_DAYS} days:`, sent.map(sentLine)),
         ...Gaps.map(gapText),
       ]
     })
-    .catch(ignoreError('Consul and earlier releases keep no record, and the command must work without one'))
-  for (const line of lines ?? []) io.err(escapeText(line))
+    .catch((error: unknown) => {
+      // If the token may not be read, the command itself says so.
+      const isExpected = whyNoRecord(error) !== undefined || (error instanceof ApiError && error.status === 403)
+      return isExpected ? [] : [`Could not read what has used token ${accessor}: ${messageOf(error)}`]
+    })
+  for (const line of lines) io.err(escapeText(line))
 }
 
 function section(heading: string, lines: string[]): string[] {

@@ -41,20 +41,28 @@ export function gapText({ Kind, Datacenter, Count, Nodes, Until, Error: reason }
   const until = Until && ` until ${toSeconds(Until)}`
   const texts: Record<UseGap['Kind'], string> = {
     'older-agents': `${agents} ran Consul or an earlier release${until}: only what they sent to a server of this release was seen`,
-    'silent-agents': `${agents} did not report lately`,
+    'silent-agents': `${agents} did not report${until ? ` before leaving, the last at ${toSeconds(Until)}` : ' lately'}`,
     dropped: `${agents} had no room for some callers${until}`,
     merged: `rows of ${Datacenter} were merged${until}, so some callers or names are not shown`,
     lost: `the record of ${Datacenter} lost uses${until}`,
+    paused: `no server of ${Datacenter} kept the record for a time${until}`,
+    exported: 'the service is exported to a peer, whose lookups are not seen',
     datacenter: `datacenter ${Datacenter} did not report: ${reason}`,
   }
   return `Incomplete: ${texts[Kind] ?? Kind}.`
 }
 
+/** Why there is no record, if that is what the error means. */
+export function whyNoRecord(error: unknown): string | undefined {
+  if (error instanceof ApiError && error.status === 404)
+    return 'the agent runs Consul or an earlier release, which keeps no record of use'
+  if (errorOfResponse(error)?.kind === 'unknown-method')
+    return 'the servers run Consul or an earlier release, which keeps no record of use'
+  return undefined
+}
+
 /** @throws the error, with a plain reason if the agent or the servers keep no record */
 export function explainNoRecord(error: unknown): never {
-  if (error instanceof ApiError && error.status === 404)
-    throw new Error('the agent runs Consul or an earlier release, which keeps no record of use')
-  if (errorOfResponse(error)?.kind === 'unknown-method')
-    throw new Error('the servers run Consul or an earlier release, which keeps no record of use')
-  throw error
+  const reason = whyNoRecord(error)
+  throw reason === undefined ? error : new Error(reason)
 }

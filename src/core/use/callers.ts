@@ -18,7 +18,8 @@ import { tokenByAccessor } from '../store/acl/acl.ts'
 import type { ReadTxn } from '../store/engine/rows.ts'
 import { fold } from '../store/engine/tables.ts'
 import { kvGet, lastChangeUnder } from '../store/kv/kv.ts'
-import { type CoverageView, gapOf, gapsOf, recordedSince, timeText } from './coverage.ts'
+import { exportedServices } from '../store/peering/exports.ts'
+import { type CoverageView, crowdedUntil, gapOf, gapsOf, recordedSince, timeText } from './coverage.ts'
 import { isOfKeys, isStored } from './names.ts'
 import type { UseRecord } from './record.ts'
 
@@ -49,7 +50,7 @@ export function mayReadAccessor(txn: ReadTxn, reader: Authorizer, accessor: stri
 
 /** Call `requireReader` first. */
 export function* callersOf(view: UseView, subject: Subject): Slices<CallerUses> {
-  const { record, reader, datacenter, now } = view
+  const { txn, record, reader, datacenter, now } = view
   const isOfToken = subject.Of === 'accessor'
   const matches = matcherOf(subject)
   const slice = new SliceCounter()
@@ -73,8 +74,17 @@ export function* callersOf(view: UseView, subject: Subject): Slices<CallerUses> 
   const since = recordedSince(notes, now)
   const Gaps = gapsOf({ ...view, notes }, since, reader)
   if (mergedAt > 0) Gaps.push(gapOf('merged', datacenter, { Until: timeText(mergedAt) }))
-  const Since = timeText(Math.max(since, notes.get('lost', '')?.lastAt ?? 0))
+  if (subject.Of === 'service' && (yield* isExported(txn, subject.Name))) Gaps.push(gapOf('exported', datacenter))
+  const crowdedAt = isOfToken ? crowdedUntil(notes, tokenByAccessor(txn, subject.Name)) : 0
+  if (crowdedAt >= since) Gaps.push(gapOf('lost', datacenter, { Until: timeText(crowdedAt) }))
+  const Since = timeText(Math.max(since, crowdedAt, notes.get('lost', '')?.lastAt ?? 0))
   return { Callers, Omitted: found.size - latest.length, Since, Gaps }
+}
+
+/** A peer answers lookups from its own copy. */
+function* isExported(txn: ReadTxn, service: string): Slices<boolean> {
+  const { byPeer } = yield* exportedServices(txn)
+  return byPeer.values().some((names) => names.some((name) => fold(name) === fold(service)))
 }
 
 const isMerged = ({ kind, node, address, via }: UseRow) =>
@@ -117,7 +127,7 @@ function holdingOf({ record }: UseView, { node, lastAt }: UseRow): CallerUse['St
 
 /** Compares what the reader got with the keys that both its read and the question cover. */
 function* currencyOf(
-  { txn, reader }: UseView,
+  { txn, reader, record }: UseView,
   row: UseRow,
   { Of, Name }: Subject,
   versions: Map<string, Index>,
@@ -125,16 +135,19 @@ function* currencyOf(
   if (row.index === 0 || row.address === '' || (Of !== 'key' && !mayReadName(reader, row))) return ''
   const isNarrower = Of === 'key' && row.kind === 'prefix' && Name.startsWith(row.name)
   const name = isNarrower ? Name : row.name
+  // A restore takes versions back, so a higher index from before it is of a value that is gone.
+  const isBeforeRestore = row.indexAt <= (record.notes.get('restored', '')?.lastAt ?? 0)
+  const has = (version: Index) => (isBeforeRestore ? row.index === version : row.index >= version)
   if (row.kind === 'key' || (isNarrower && !isPrefix(Name))) {
     const entry = kvGet(txn, name).Entries?.[0]
-    if (entry !== undefined) return row.index >= entry.ModifyIndex ? 'current' : 'outdated'
+    if (entry !== undefined) return has(entry.ModifyIndex) ? 'current' : 'outdated'
     if (row.kind === 'key') return row.found ? 'outdated' : 'current'
   }
   const version = versions.get(name) ?? (yield* lastChangeUnder(txn, name))
   versions.set(name, version)
   // Deletions are forgotten after a while.
   const isEmptied = version === 0 && row.found && name === row.name
-  return row.index >= version && !isEmptied ? 'current' : 'outdated'
+  return has(version) && !isEmptied ? 'current' : 'outdated'
 }
 
 function mayReadName(reader: Authorizer, { kind, name }: Pick<UseRow, 'kind' | 'name'>): boolean {

@@ -1,13 +1,17 @@
 /** Since when the record of use is complete, and which agents it could not see. */
 
-import type { WallMs } from '../../base/text/units.ts'
+import type { Millis, WallMs } from '../../base/text/units.ts'
+import type { AclToken } from '../../model/acl/acl.ts'
 import type { UseGap, UseGapKind, UseNote } from '../../model/cluster/use.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
+import { groupOf } from './groups.ts'
 import { reportIntervalMs } from './intervals.ts'
 import type { Notes } from './notes.ts'
 import { DAY_MS, RETENTION_MS } from './record.ts'
 
 const GAP_NODES_MAX = 10
+/** A restart of the only server stays below this, even if a crash has lost its last minute. */
+const PAUSE_MS: Millis = 120_000
 
 /** A member of the LAN that has not left. */
 export interface UseMember {
@@ -16,20 +20,30 @@ export interface UseMember {
   reports: boolean
 }
 
-export function recordingNote(now: WallMs): UseNote {
-  return { kind: 'recording', name: String(Math.floor(now / DAY_MS)), firstAt: now, lastAt: now }
+/** Extends a server's previous note, unless its clock has jumped since. */
+export function recordingNote(now: WallMs, previous?: UseNote): UseNote {
+  if (previous !== undefined && now >= previous.lastAt && now - previous.lastAt <= PAUSE_MS)
+    return { ...previous, lastAt: now }
+  return { kind: 'recording', name: String(now), firstAt: now, lastAt: now }
 }
 
-/** The start of the days on each of which some server kept the record. A return from Consul starts it anew. */
-export function recordedSince(notes: Notes, now: WallMs): WallMs {
-  const today = Math.floor(now / DAY_MS)
-  let since = notes.get('recording', String(today))?.firstAt ?? now
-  for (let day = today - 1; ; day--) {
-    const note = notes.get('recording', String(day))
-    if (note === undefined) return Math.max(since, now - RETENTION_MS)
-    since = note.firstAt
+/** The ends of the times in which no server kept the record, as during a return to Consul. One of a day starts it anew. */
+function recordingOf(notes: Notes, now: WallMs): { since: WallMs; resumedAt: WallMs } {
+  const times = [...notes.of('recording'), recordingNote(now)].filter(({ firstAt }) => firstAt <= now)
+  let [since, resumedAt, until] = [0, 0, 0]
+  for (const { firstAt, lastAt } of times.sort((a, b) => a.firstAt - b.firstAt)) {
+    if (until === 0 || firstAt - until >= DAY_MS) [since, resumedAt] = [firstAt, 0]
+    else if (firstAt - until > PAUSE_MS) resumedAt = firstAt
+    until = Math.max(until, lastAt)
   }
+  return { since: Math.max(since, now - RETENTION_MS), resumedAt }
 }
+
+export const recordedSince = (notes: Notes, now: WallMs): WallMs => recordingOf(notes, now).since
+
+/** Until when uses of the token may be missing, because its group had too many tokens; 0 if never. */
+export const crowdedUntil = (notes: Notes, token: AclToken | undefined): WallMs =>
+  notes.get('crowded', groupOf(token))?.lastAt ?? 0
 
 /** Whether an agent has missed several reports. */
 export function isSilent(notes: Notes, name: string, members: number, now: WallMs): boolean {
@@ -71,8 +85,13 @@ export function gapsOf({ notes, members, datacenter, now }: CoverageView, since:
   add('older-agents', older)
   addEnded('older-agents', notes.of('older-agent'), new Set(older))
   add('silent-agents', silent)
+  // An agent reports once more after it has left, and again if it returns.
+  const gone = [...notes.of('left-silent')].filter(({ name, lastAt }) => isSilent(notes, name, members.length, lastAt))
+  addEnded('silent-agents', gone, new Set(silent))
   addEnded('dropped', notes.of('dropped'))
   const lostAt = notes.get('lost', '')?.lastAt ?? 0
   if (lostAt >= since) gaps.push(gapOf('lost', datacenter, { Until: timeText(lostAt) }))
+  const { resumedAt } = recordingOf(notes, now)
+  if (resumedAt > since) gaps.push(gapOf('paused', datacenter, { Until: timeText(resumedAt) }))
   return gaps
 }

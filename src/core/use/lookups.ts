@@ -30,6 +30,7 @@ function transaction(to: Lookups, { Ops }: Args<'Txn.Read'>, reply: Pick<Reply<'
 export const LOOKUPS: Table = {
   'Catalog.ServiceNodes': (to, { ServiceName }, reply) =>
     to.read('service', ServiceName, Boolean(reply?.ServiceNodes?.length), 0),
+  'Catalog.VirtualIPForService': (to, { ServiceName }, reply) => to.read('service', ServiceName, Boolean(reply), 0),
   'Health.ServiceChecks': (to, { ServiceName }, reply) =>
     to.read('service', ServiceName, Boolean(reply?.HealthChecks?.length), 0),
   'Health.ServiceNodes': (to, { ServiceName }, reply) =>

@@ -2,10 +2,20 @@
 import { setNewest } from '../../base/data/recent.ts'
 import type { WallMs } from '../../base/text/units.ts'
 import type { UseNote } from '../../model/cluster/use.ts'
+import { GROUPS_MAX } from './groups.ts'
 import type { Change } from './token-rows.ts'
 
 /** For each kind. The agents that were heard of longest ago are forgotten first. */
-const NOTES_MAX = { recording: 512, report: 16_384, dropped: 1024, 'older-agent': 4096, lost: 1 } as const
+const NOTES_MAX = {
+  recording: 2048,
+  report: 16_384,
+  dropped: 1024,
+  'older-agent': 4096,
+  'left-silent': 1024,
+  lost: 1,
+  crowded: GROUPS_MAX,
+  restored: 1,
+} as const
 
 export class Notes {
   readonly #byKind = new Map(Object.keys(NOTES_MAX).map((kind) => [kind, new Map<string, UseNote & Change>()]))

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { drain } from '../../base/slices.ts'
 import type { UseRow } from '../../model/cluster/use.ts'
-import { recordedSince, recordingNote } from './coverage.ts'
+import { allowAll } from '../acl/authorizer.ts'
+import { gapsOf, recordedSince, recordingNote } from './coverage.ts'
 import { add, addressOf, aRow, NOW } from './record.testing.ts'
 import { DAY_MS, RETENTION_MS, UseRecord } from './record.ts'
 
 const BYTES_MAX = 256 << 10
-const small = (isDeleted = (_: string) => false) => new UseRecord(isDeleted, BYTES_MAX)
+const small = (groupOf = (_: string): string | undefined => '') => new UseRecord(groupOf, BYTES_MAX)
 const textsOf = (rows: Iterable<UseRow>) =>
   Array.from(rows, (row) =>
     [row.kind, row.name, row.address, row.firstAt - NOW, row.lastAt - NOW, row.index].join(' '),
@@ -48,11 +49,31 @@ test('a row lasts for the retention, which is over 90 days', () => {
   assert.deepEqual([record.lastUseOf('a'), record.bytes], [0, 0])
 })
 
-test('the record begins after the last day on which no server kept it', () => {
+test('a time in which no server kept the record is a gap, and one of a day starts the record anew', () => {
   const record = small()
-  for (let day = 0; day <= 120; day++) if (day !== 10) record.note(recordingNote(NOW + day * DAY_MS + 5))
-  assert.equal(recordedSince(record.notes, NOW + 9 * DAY_MS + 9), NOW + 5)
-  assert.equal(recordedSince(record.notes, NOW + 121 * DAY_MS), NOW + 11 * DAY_MS + 5)
+  const HOUR = DAY_MS / 24
+  const keep = (from: number, to: number) => record.note({ ...recordingNote(NOW + from), lastAt: NOW + to })
+  function coverage(at: number) {
+    const view = { notes: record.notes, members: [], datacenter: 'dc1', now: NOW + at }
+    const gaps = gapsOf(view, NOW, allowAll).map(({ Kind, Until }) => [Kind, Date.parse(Until) - NOW])
+    return [recordedSince(record.notes, view.now) - NOW, ...gaps]
+  }
+  // One server restarts, and then another covers its downtime.
+  keep(0, HOUR)
+  keep(HOUR + 90_000, 2 * HOUR)
+  keep(1.5 * HOUR, 5 * HOUR)
+  keep(4 * HOUR, 6 * HOUR)
+  assert.deepEqual(coverage(6 * HOUR), [0])
+  keep(7 * HOUR, 8 * HOUR)
+  assert.deepEqual(coverage(8 * HOUR), [0, ['paused', 7 * HOUR]])
+  keep(32 * HOUR, 33 * HOUR)
+  assert.deepEqual(coverage(33 * HOUR), [32 * HOUR])
+})
+
+test('a jump of the clock does not count as recorded time', () => {
+  const first = recordingNote(NOW)
+  assert.equal(recordingNote(NOW + 20_000, first).firstAt, NOW)
+  assert.equal(recordingNote(NOW + DAY_MS, first).firstAt, NOW + DAY_MS)
 })
 
 const FLOODS: Record<string, (n: number) => Partial<UseRow>> = {
@@ -86,9 +107,19 @@ test('deleted tokens are merged first, and the loss of any other is noted', () =
     for (let n = 0; n < 1000; n++) add(record, aRow({ accessor: `t${n}`, lastAt: NOW + n }))
     return record
   }
-  const withLogins = fill(small((accessor) => !accessor.endsWith('00')))
-  assert.deepEqual([withLogins.notes.get('lost', ''), withLogins.lastUseOf('t900')], [undefined, NOW + 900])
+  const withLogins = fill(small((accessor) => (accessor.endsWith('00') ? '' : undefined)))
+  assert.deepEqual([withLogins.notes.get('crowded', ''), withLogins.lastUseOf('t900')], [undefined, NOW + 900])
   const crowded = fill(small())
-  const lostAt = crowded.notes.get('lost', '')!.lastAt
+  const lostAt = crowded.notes.get('crowded', '')!.lastAt
   for (let n = 0; n < 1000; n++) assert.ok((crowded.lastUseOf(`t${n}`) || lostAt) >= NOW + n)
+})
+
+test("a group with too many tokens does not push out another's, however new", () => {
+  const record = small((accessor) => accessor.slice(0, 3))
+  for (let n = 0; n < 3000; n++) add(record, aRow({ accessor: `${n % 100 ? 'pay' : 'shop'}${n}`, lastAt: NOW + n }))
+  for (let n = 0; n < 3000; n += 100) assert.equal(record.lastUseOf(`shop${n}`), NOW + n)
+  assert.deepEqual(
+    Array.from(record.notes.of('crowded'), ({ name }) => name),
+    ['pay'],
+  )
 })

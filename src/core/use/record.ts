@@ -24,13 +24,13 @@ export class UseRecord {
   /** By accessor ID, in the order of their first use. */
   readonly #tokens = new Map<string, TokenRows>()
   readonly #bytesMax: number
-  readonly #isDeleted: (accessor: string) => boolean
+  readonly #groupOf: (accessor: string) => string | undefined
   #bytes = 0
   #seq = 0
 
-  /** @param isDeleted whether the token is known not to exist */
-  constructor(isDeleted: (accessor: string) => boolean, bytesMax = ROWS_BYTES_MAX) {
-    this.#isDeleted = isDeleted
+  /** @param groupOf the token's group (groups.ts); undefined if the token is known not to exist */
+  constructor(groupOf: (accessor: string) => string | undefined, bytesMax = ROWS_BYTES_MAX) {
+    this.#groupOf = groupOf
     this.#bytesMax = bytesMax
   }
 
@@ -152,7 +152,7 @@ export class UseRecord {
     }
   }
 
-  /** Merges whole tokens if there are too many: first the deleted ones, and then the latest. */
+  /** Merges whole tokens if there are too many: first the deleted ones, and then the latest of the largest groups. */
   *#mergeTokens(target: number, slice: SliceCounter): Slices<void> {
     const minimumOf = ({ bytes }: TokenRows) => Math.min(bytes, TOKEN_BYTES_MIN)
     let excess = -target
@@ -160,23 +160,38 @@ export class UseRecord {
       excess += minimumOf(token)
       if (slice.full(0.25)) yield
     }
-    for (const onlyDeleted of [true, false]) {
+    const existing: { token: TokenRows; group: string }[] = []
+    const sizes = new Map<string, number>()
+    for (const token of this.#tokens.values()) {
       if (excess <= 0) return
-      const tokens = [...this.#tokens.values()]
-      for (const token of onlyDeleted ? tokens : tokens.reverse()) {
-        if (excess <= 0) return
-        if (slice.full(4)) yield
-        if (token.accessor === OTHER || (onlyDeleted && !this.#isDeleted(token.accessor))) continue
+      if (slice.full(4)) yield
+      if (token.accessor === OTHER) continue
+      const group = this.#groupOf(token.accessor)
+      if (group === undefined) {
         excess -= minimumOf(token)
-        if (!onlyDeleted) this.note({ kind: 'lost', name: '', firstAt: token.lastAt, lastAt: token.lastAt }, false)
-        for (const row of token.entries.values()) {
-          if (row.via !== 'stored' && row.kind !== 'request')
-            this.#add({ ...row, accessor: OTHER, node: '', address: '' }, this.#nextChange())
-          if (slice.full(4)) yield
-        }
-        this.#remove(token.accessor, token)
+        yield* this.#mergeToken(token, slice)
+      } else {
+        existing.push({ token, group })
+        sizes.set(group, (sizes.get(group) ?? 0) + minimumOf(token))
       }
     }
+    const share = fairShare(Float64Array.from(sizes.values()), target - TOKEN_BYTES_MIN)
+    for (const { token, group } of existing.reverse()) {
+      if (slice.full()) yield
+      if (sizes.get(group)! <= share) continue
+      sizes.set(group, sizes.get(group)! - minimumOf(token))
+      this.note({ kind: 'crowded', name: group, firstAt: token.lastAt, lastAt: token.lastAt }, false)
+      yield* this.#mergeToken(token, slice)
+    }
+  }
+
+  *#mergeToken(token: TokenRows, slice: SliceCounter): Slices<void> {
+    for (const row of token.entries.values()) {
+      if (row.via !== 'stored' && row.kind !== 'request')
+        this.#add({ ...row, accessor: OTHER, node: '', address: '' }, this.#nextChange())
+      if (slice.full(4)) yield
+    }
+    this.#remove(token.accessor, token)
   }
 
   /** Each server reduces its own copy. */

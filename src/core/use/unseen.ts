@@ -2,16 +2,17 @@
 
 import { SliceCounter, type Slices } from '../../base/slices.ts'
 import type { Millis, WallMs } from '../../base/text/units.ts'
-import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
+import { type AclToken, ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import type { UseCoverage } from '../../model/cluster/use.ts'
 import { msOf } from '../../model/time.ts'
 import { denied } from '../acl/denied.ts'
 import { isExpired } from '../methods/acl/token.ts'
 import { mayReadToken } from '../methods/acl/token-reach.ts'
+import { tokenByAccessor } from '../store/acl/acl.ts'
 import { tokenBySecret } from '../store/acl/acl-reads.ts'
 import { fold } from '../store/engine/tables.ts'
 import { mayReadAccessor, type UseView } from './callers.ts'
-import { gapsOf, recordedSince, timeText } from './coverage.ts'
+import { crowdedUntil, gapOf, gapsOf, recordedSince, timeText } from './coverage.ts'
 
 export interface Unseen {
   accessor: string
@@ -43,20 +44,24 @@ export function* unseenTokens(
     if (Token !== '') inQueries.add(tokenBySecret(txn, Token)?.AccessorID)
     if (slice.full(2)) yield
   }
-  function consider(accessor: string, isGlobal: boolean, createdAt: WallMs): void {
-    const since = Math.max(createdAt, record.lastUseOf(fold(accessor)) || start)
-    if (since <= cutoff && !inQueries.has(accessor)) tokens.push({ accessor, isGlobal, since })
+  let lostAt = 0
+  function consider(accessor: string, token: AclToken | undefined, createdAt: WallMs): void {
+    const crowdedAt = crowdedUntil(notes, token)
+    lostAt = Math.max(lostAt, crowdedAt)
+    const since = Math.max(createdAt, crowdedAt, record.lastUseOf(fold(accessor)) || start)
+    if (since <= cutoff && !inQueries.has(accessor)) tokens.push({ accessor, isGlobal: !token?.Local, since })
   }
   for (const accessor of accessors ?? []) {
-    if (mayReadAccessor(txn, reader, accessor)) consider(accessor, true, 0)
+    if (mayReadAccessor(txn, reader, accessor)) consider(accessor, tokenByAccessor(txn, accessor), 0)
     else result.unreadable++
     if (slice.full(8)) yield
   }
   for (const token of accessors === undefined ? txn.prefix('acl-tokens', '') : []) {
     if (token.AccessorID !== ANONYMOUS_TOKEN_ID && !isExpired(token, now) && mayReadToken(txn, reader, token))
-      consider(token.AccessorID, !token.Local, msOf(token.CreateTime))
+      consider(token.AccessorID, token, msOf(token.CreateTime))
     if (slice.full(8)) yield
   }
+  if (lostAt > cutoff) result.Gaps.push(gapOf('lost', view.datacenter, { Until: timeText(lostAt) }))
   return result
 }
 

@@ -6,6 +6,6 @@ import type { UseVia } from './use.ts'
 export interface UseSink {
   /** @param reply undefined for a blocking query that is still open */
   replied<M extends Method>(via: UseVia, address: string, method: M, args: Args<M>, reply: Reply<M> | undefined): void
-  /** A stream or a proxy follows the instances of a service of this datacenter. */
+  /** A stream, a proxy or a lookup without an RPC reads the instances of a service of this datacenter. */
   follows(via: UseVia, address: string, secret: string, service: string): void
 }

@@ -59,7 +59,8 @@ export interface CallerUse {
   State: '' | 'current' | 'outdated' | 'held' | 'released'
 }
 
-export type UseGapKind = 'older-agents' | 'silent-agents' | 'dropped' | 'merged' | 'lost' | 'datacenter'
+export type UseGapKind =
+  'older-agents' | 'silent-agents' | 'dropped' | 'merged' | 'lost' | 'paused' | 'exported' | 'datacenter'
 
 /** Something that the record could not see. */
 export interface UseGap {
@@ -166,13 +167,16 @@ export interface UseRow {
 
 /**
  * What a server knows about its record's completeness:
- * - `recording`: a server kept the record on the day with this number
+ * - `recording`: a server kept the record throughout this time; the name is its start
  * - `report`, `dropped`: the agent has reported, or has had to drop uses
  * - `older-agent`: the agent was a member, and of a version that does not report
+ * - `left-silent`: the agent left or failed without a recent report
  * - `lost`: uses of any token may be missing
+ * - `crowded`: uses of the tokens of this group (core/use/groups.ts) may be missing
+ * - `restored`: the state was replaced by a snapshot
  */
 export interface UseNote {
-  kind: 'recording' | 'report' | 'dropped' | 'older-agent' | 'lost'
+  kind: 'recording' | 'report' | 'dropped' | 'older-agent' | 'left-silent' | 'lost' | 'crowded' | 'restored'
   name: string
   firstAt: WallMs
   lastAt: WallMs
@@ -195,7 +199,8 @@ export interface UseMergeRequest extends UsePage, ToDatacenter {
 export interface UseMethods {
   'Callers.List': { args: CallersRequest; reply: CallerUses }
   'Callers.NotSeen': { args: UnseenRequest; reply: UnseenTokens }
-  'Callers.Report': { args: UseReport; reply: Record<string, never> }
+  /** Returns what tells the server's process from any other. */
+  'Callers.Report': { args: UseReport; reply: { Keeper: string } }
   /** Between servers. Returns the receiver's epoch. */
   'Callers.Merge': { args: UseMergeRequest; reply: { Epoch: string } }
   /** Between servers: whether the secret is that of the server that is called. */

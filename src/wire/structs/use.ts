@@ -107,7 +107,7 @@ export const USE_CODECS = {
   },
   'Callers.Report': {
     args: struct<UseReport>({ ...REQUEST, Node: text, Uses: listOf(reportedUse), IsFirst: bool, HasDropped: bool }),
-    reply: struct<Record<string, never>>({}),
+    reply: struct<{ Keeper: string }>({ Keeper: text }),
   },
   'Callers.Confirm': {
     args: struct<UseMethods['Callers.Confirm']['args']>({ ...TO_DATACENTER, Secret: text }),

@@ -109,6 +109,33 @@ suite('the record of use', { timeout: 150_000 }, () => {
     )
   })
 
+  test('an export to a peer is a gap, and a secret in upper case is no name', async () => {
+    const gapsOf = async (service: string) => (await consul('callers', `-service=${service}`)).stderr
+    await server.must('POST', '/v1/peering/token', { PeerName: 'other' })
+    const Services = [{ Name: 'web', Consumers: [{ Peer: 'other' }] }]
+    await server.must('PUT', '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
+    assert.match(await gapsOf('web'), /exported to a peer/)
+    const { SecretID } = await server.must<AclToken>('PUT', '/v1/acl/token', {})
+    await server.must('GET', `/v1/health/service/${SecretID.toUpperCase()}`)
+    assert.equal(await gapsOf('db'), '')
+    assert.match((await consul('callers', `-service=${SecretID}`)).stdout, /^Not seen since/)
+  })
+
+  test('the reader of a value that a restore has taken back is outdated', async () => {
+    const file = join(world.folder, 'before.snap')
+    const states = async () =>
+      (await server.must<CallerUses>('GET', '/v1/callers?key=back/a')).Callers.map(({ State }) => State)
+    await server.must('PUT', '/v1/kv/back/a', 'good')
+    await consul('snapshot save', file)
+    await server.must('PUT', '/v1/kv/back/a', 'bad')
+    await server.must('GET', '/v1/kv/back/a')
+    assert.deepEqual(await states(), ['current'])
+    assert.equal((await consul('snapshot restore', file)).code, 0)
+    assert.deepEqual(await states(), ['outdated'])
+    await server.must('GET', '/v1/kv/back/a')
+    await world.until('it has the restored value', async () => (await states())[0] === 'current')
+  })
+
   test('its files hold no secret, and a damaged one is named as a loss', async () => {
     await server.agent.kill('SIGTERM')
     const folder = join(world.folder, 'first-ours/callers')

@@ -56,7 +56,7 @@ const CROWDS: Record<string, (n: number) => Partial<UseRow>> = {
 for (const [name, rowOf] of Object.entries(CROWDS)) {
   test(`a server's record of a million ${name} stays below 64 MiB`, (t) => {
     const before = heapBytes()
-    const record = new UseRecord(() => false)
+    const record = new UseRecord(() => '')
     let peak = 0
     let measuredAt = 0
     longestStepMs = 0

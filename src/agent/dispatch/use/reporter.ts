@@ -6,7 +6,7 @@ import type { RecentCallers } from '../../../base/metrics/callers.ts'
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import { reportIntervalMs } from '../../../core/use/intervals.ts'
 import { NAME_CHARS_MAX } from '../../../core/use/names.ts'
-import { PENDING_ROWS_MAX, type PendingUse, SECRET_CHARS_MAX } from '../../../core/use/pending.ts'
+import { PENDING_ROWS_MAX, type PendingUse, SECRET_CHARS_MAX, type TakenUses } from '../../../core/use/pending.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { settledWithin } from '../../../host/sleep.ts'
 import { PAGE_ROWS_MAX, type ReportedUse, type UseKind, type UseReport } from '../../../model/cluster/use.ts'
@@ -21,12 +21,16 @@ import type { UseRecorder } from './recorder.ts'
 const WAIT_MS: Millis = 500
 /** Beyond this burst, questions and a crowded table cause a report only at the role's `earlyMs`. */
 const EARLY_BURST = 8
+/** Within this time, a server has saved a report or passed it on. */
+const UNSETTLED_MS: Millis = 90_000
+const UNSETTLED_MAX = 8
 
 /** How an agent's reports reach the record. */
 export interface UseDestination {
   /** Whether any server keeps the record. */
   isAvailable(): boolean
-  send(report: UseReport): Promise<unknown>
+  /** @returns the process that has taken it, unless that is this one */
+  send(report: UseReport): Promise<string | undefined>
   /** The average time between reports that are sent ahead of the interval. */
   earlyMs: Millis
 }
@@ -56,6 +60,8 @@ export class UseReporter {
   #earlyPaidAt: Instant = 0
   #isStopped = false
   #lastError = ''
+  /** The latest reports, which are lost if the server that has taken them crashes. */
+  #unsettled: { taken: TakenUses; keeper: string; at: Instant }[] = []
 
   constructor(deps: ReporterDeps, node: ReportingNode) {
     const { host, uses, carryOver } = deps
@@ -131,10 +137,12 @@ export class UseReporter {
     const sender = { Datacenter: config.datacenter, Token: tokens.forAgent(), Node: config.nodeName }
     const HasDropped = taken.hasDropped || stored.length > PENDING_ROWS_MAX
     try {
+      let keeper: string | undefined
       for (let at = 0; at === 0 || at < sent.length; at += PAGE_ROWS_MAX) {
         const Uses = sent.slice(at, at + PAGE_ROWS_MAX)
-        await this.#node.destination.send({ ...sender, Uses, IsFirst: at === 0, HasDropped })
+        keeper = await this.#node.destination.send({ ...sender, Uses, IsFirst: at === 0, HasDropped })
       }
+      if (keeper !== undefined) this.#keepUntilSettled(taken, keeper)
       this.#lastError = ''
     } catch (error) {
       uses.pending.merge(taken)
@@ -142,6 +150,15 @@ export class UseReporter {
       if (messageOf(error) !== this.#lastError) host.log.debug('failed to report callers', { error: messageOf(error) })
       this.#lastError = messageOf(error)
     }
+  }
+
+  /** What another process has taken goes into the next report again. */
+  #keepUntilSettled(taken: TakenUses, keeper: string): void {
+    const { host, uses } = this.#deps
+    const now = host.now()
+    for (const earlier of this.#unsettled) if (earlier.keeper !== keeper) uses.pending.merge(earlier.taken)
+    const kept = this.#unsettled.filter((earlier) => earlier.keeper === keeper && now - earlier.at < UNSETTLED_MS)
+    this.#unsettled = (taken.rows.length > 0 ? [...kept, { taken, keeper, at: now }] : kept).slice(-UNSETTLED_MAX)
   }
 
   #storedTokens(): ReportedUse[] {

@@ -25,7 +25,7 @@ export function toServers(
     async send(report) {
       const server = servers().find(keepsRecord)
       if (server === undefined) throw new ConsulError('no-servers')
-      return pool.call(server.address, 'Callers.Report', report, { timeoutMs: TIMEOUT_MS })
+      return (await pool.call(server.address, 'Callers.Report', report, { timeoutMs: TIMEOUT_MS })).Keeper
     },
   }
 }

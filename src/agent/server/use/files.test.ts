@@ -27,7 +27,7 @@ test('saves keep a bounded number of files, from which a restart reads every row
     () => 'warn',
   )
   async function start(reportedMeanwhile: string) {
-    const record = new UseRecord(() => false)
+    const record = new UseRecord(() => '')
     const files = new UseFiles({ host, disk, log, record, merge: async (page) => drain(record.merge(page, false)) })
     add(record, aRow({ name: reportedMeanwhile }))
     await files.load(new AbortController().signal)

@@ -10,12 +10,13 @@ import { tokenByAccessor } from '../../../core/store/acl/acl.ts'
 import { tokenBySecret } from '../../../core/store/acl/acl-reads.ts'
 import type { Store } from '../../../core/store/store.ts'
 import { recordingNote } from '../../../core/use/coverage.ts'
+import { groupOf } from '../../../core/use/groups.ts'
 import { UseRecord } from '../../../core/use/record.ts'
 import { pageOf } from '../../../core/use/reports.ts'
 import type { Disk, Host } from '../../../host/host.ts'
 import { settledWithin } from '../../../host/sleep.ts'
 import { isAuthenticated } from '../../../model/acl/acl.ts'
-import type { UsePage, UseReport } from '../../../model/cluster/use.ts'
+import type { UseNote, UsePage, UseReport } from '../../../model/cluster/use.ts'
 import { ConsulError, refused } from '../../../model/errors.ts'
 import { isDownPolicy, type ResolveToken } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
@@ -56,13 +57,15 @@ export class UseKeeper {
   #hasDiskFailed = false
   #saveAt: Instant
   #expireAt: Instant = 0
+  #recording: UseNote | undefined
 
   constructor(deps: KeeperDeps) {
     const { host, disk, store, log, storesTokens } = deps
     this.#deps = deps
-    this.record = new UseRecord(
-      (accessor) => storesTokens() && store.read((txn) => tokenByAccessor(txn, accessor)) === undefined,
-    )
+    this.record = new UseRecord((accessor) => {
+      const token = store.read((txn) => tokenByAccessor(txn, accessor))
+      return token === undefined && storesTokens() ? undefined : groupOf(token)
+    })
     const merge = (page: UsePage) => this.#inTurn(this.record.merge(page, false))
     this.#files = new UseFiles({ host, disk: disk.unqueued ?? disk, log, record: this.record, merge })
     this.#saveAt = host.now() + SAVE_INTERVAL_MS
@@ -79,7 +82,8 @@ export class UseKeeper {
   tick(): void {
     const { host } = this.#deps
     const now = Math.floor(host.date())
-    this.record.note(recordingNote(now))
+    this.#recording = recordingNote(now, this.#recording)
+    this.record.note(this.#recording)
     if (!this.#isLoaded || host.now() >= this.#saveAt) void this.#loadOrSave()
     if (!this.#isLoaded || host.now() < this.#expireAt) return
     this.#expireAt = host.now() + EXPIRY_INTERVAL_MS
@@ -91,7 +95,9 @@ export class UseKeeper {
     await this.#bounded(async () => {
       const { tokens, isComplete } = await this.#tokensOf(report)
       const isToken = (id: string) => store.read((txn) => tokenBySecret(txn, id)) !== undefined || tokens.has(id)
-      const redact = (text: string) => withoutSecretIds(host.log.secrets.redact(text), isToken)
+      // Names of services are stored in lower case.
+      const isSecret = (id: string) => isToken(id) || isToken(id.toLowerCase())
+      const redact = (text: string) => withoutSecretIds(host.log.secrets.redact(text), isSecret)
       const context = { now: Math.floor(host.date()), tokens, redact }
       const page = await host.scheduler.run(
         pageOf({ ...report, HasDropped: report.HasDropped || !isComplete }, context),

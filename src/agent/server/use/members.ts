@@ -47,9 +47,18 @@ export function followMembers({ host, pools, uses, record }: MembersDeps): () =>
     uses.reporting = reporting.difference(unreported)
   }
 
+  /** Once it is no member, nothing else would show that its uses are missing. */
+  function noteIfSilent(member: SerfMember): void {
+    const now = Math.floor(host.date())
+    const { name } = member
+    if (reports(member) && silentSince.has(name)) record.note({ kind: 'left-silent', name, firstAt: now, lastAt: now })
+    silentSince.delete(name)
+  }
+
   reviewMembers()
   pools.onMember('lan', (_, member) => {
-    if (member.status !== 'alive') return
+    if (member.status !== 'alive') return noteIfSilent(member)
+    if (record.notes.get('report', member.name) === undefined) silentSince.getOrInsert(member.name, host.now())
     if (!reports(member)) unreported.add(member.addr)
     if (unreported.has(member.addr)) uses.reporting.delete(member.addr)
     else uses.reporting.add(member.addr)

@@ -45,6 +45,8 @@ export interface ServerUse {
   handlers: Pick<Handlers, keyof UseMethods>
   /** For the server's own reports. */
   destination: UseDestination
+  /** Call when a snapshot has replaced the state. */
+  noteRestore(): void
   /** Call before an orderly stop: this server may never return. @returns undefined if it is the only one */
   pushLast(): Promise<unknown> | undefined
 }
@@ -59,6 +61,7 @@ export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps
   const storesTokens = () => datacenter === config.primaryDatacenter || acl.tokenReplication
   const keeper = disposables.adopt(new UseKeeper({ config, host, disk, store, resolveToken, storesTokens, log }), stop)
   const { record } = keeper
+  const Keeper = `${nodeName} ${host.date()}`
   const present = () => pools.lanMembers().filter(({ status }) => status !== 'left')
   const servers = () =>
     pools.lanServers().flatMap((each) => {
@@ -107,7 +110,11 @@ export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps
     destination: {
       earlyMs: 250,
       isAvailable: () => !acl.enabled || replica.isCaughtUp(),
-      send: (report) => keeper.addReport(report),
+      send: (report) => keeper.addReport(report).then(() => undefined),
+    },
+    noteRestore() {
+      const now = Math.ceil(host.date())
+      record.note({ kind: 'restored', name: '', firstAt: now, lastAt: now })
     },
     pushLast: () => (servers().length > 0 ? settledWithin(host, LAST_PUSH_WAIT_MS, peers.push()) : undefined),
     handlers: {
@@ -120,7 +127,7 @@ export function openUseRecord({ config, host, disk, uses, disposables }: UseDeps
         if (report.Uses.length > PAGE_ROWS_MAX) throw refused(`a report has at most ${PAGE_ROWS_MAX} rows`)
         requireState()
         await keeper.addReport(report)
-        return {}
+        return { Keeper }
       },
       'Callers.Merge': (request) => peers.receive(request),
       'Callers.Confirm': ({ Secret }) => peers.isOwnSecret(Secret),

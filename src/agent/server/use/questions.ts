@@ -18,7 +18,7 @@ import {
   type UnseenRequest,
   type UnseenTokens,
 } from '../../../model/cluster/use.ts'
-import { kindOf, refused } from '../../../model/errors.ts'
+import { ConsulError, kindOf, refused } from '../../../model/errors.ts'
 import type { Args, Caller, Reply } from '../../../model/rpc.ts'
 import type { Authorize } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
@@ -27,6 +27,7 @@ import type { UseKeeper } from './keeper.ts'
 /** `consul acl token delete` waits for this answer. */
 const LIST_WAIT_MS: Millis = 2000
 const UNSEEN_WAIT_MS: Millis = 10_000
+const UNREADABLE = "your token may not read these tokens there. A team's administrator needs token replication for that"
 
 export interface QuestionsDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter'>
@@ -114,7 +115,7 @@ export async function listUnseen(deps: QuestionsDeps, request: UnseenRequest): P
 
 function problemOf({ Since, Undecided }: UnseenTokens, cutoff: number): string | undefined {
   if (Date.parse(Since) > cutoff) return `its record begins at ${Since}`
-  return Undecided > 0 ? 'your token may not read all of these tokens there' : undefined
+  return Undecided > 0 ? UNREADABLE : undefined
 }
 
 async function answer<T>(
@@ -148,10 +149,13 @@ async function ask<M extends 'Callers.List' | 'Callers.NotSeen'>(
   waitMs: Millis,
 ): Promise<Reply<M> | string> {
   const signal = new Cancellation()
-  const reply = call(method, args, { signal }).catch((error: unknown) =>
-    kindOf(error) === 'unknown-method' ? 'its servers run Consul or an earlier release' : messageOf(error),
-  )
+  const reply = call(method, args, { signal }).catch(reasonOf)
   if (await settledWithin(host, waitMs, reply)) return reply
   signal.abort()
   return 'it did not respond in time'
+}
+
+function reasonOf(error: unknown): string {
+  if (kindOf(error) === 'unknown-method') return 'its servers run Consul or an earlier release'
+  return error instanceof ConsulError && error.code === 'permission-denied' ? UNREADABLE : messageOf(error)
 }

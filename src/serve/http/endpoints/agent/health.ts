@@ -18,6 +18,7 @@ import { type Exchange, json, jsonCompact, refuseNamespace } from '../../framewo
 import { COLLECTION, compactDocument, withCollection } from '../../framework/lists.ts'
 import { authorizer, mayRead, permit } from '../../framework/permit.ts'
 import { runSlices } from '../../framework/slicer.ts'
+import { recordLocalLookup } from '../../framework/uses.ts'
 import { readShared, sharesService } from './shared-node.ts'
 
 const STATUS_CODES: Record<string, number> = { passing: 200, warning: 429 }
@@ -48,6 +49,7 @@ export async function serviceHealthById(exchange: Exchange): Promise<HttpRespons
     return withReason(response, reason)
   }
   requirePermission(can, 'service', 'read', found.Service.Service)
+  recordLocalLookup(exchange, found.Service.Service)
   const { code, status, json: encode } = healthOf(backend.self, can, found)
   return withReason(
     wantsText(exchange) ? text(code, status) : compactDocument(exchange, found.Service, encode, code),
@@ -60,6 +62,7 @@ export async function serviceHealthByName(exchange: Exchange): Promise<HttpRespo
   if (rest === '') throw new HttpError(500, 'Missing service Name')
   refuseNamespace(exchange)
   const authorizer = await permit(exchange, 'service', 'read', rest)
+  recordLocalLookup(exchange, rest)
   let code = NOT_FOUND
   let status = `ServiceName ${rest} Not Found`
   const shared = await sharedInstances(exchange, { ServiceName: rest })
