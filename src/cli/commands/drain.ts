@@ -2,7 +2,8 @@
 import { userInfo } from 'node:os'
 import { ApiError, type Consul, type Drain } from '../../api/index.ts'
 import { mapRequests } from '../../base/requests.ts'
-import { unnumberedAuthor } from '../../model/catalog/drain.ts'
+import { parseAge } from '../../base/time/age.ts'
+import { shownAuthor, unnumberedAuthor } from '../../model/catalog/drain.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, group, type Io } from '../command.ts'
 import { boolFlag, FORMAT, formatProblem, stringFlag } from '../flag-kinds.ts'
@@ -27,7 +28,7 @@ const start = command({
   usage: 'consul drain start [options]',
   about: `Drains the instances that the options select now, with their sidecars. With -node alone, it drains the node and everything on it. It requires service:write, or node:write for a node.
 
-A drain lasts until it is stopped or its time is up, also if its target is deregistered and returns. If a service would lose its last healthy instance, nothing is drained and the exit code is 2.
+A drain lasts until it is stopped or its time is up, also if its target is deregistered and returns. Starting it again with the same reason, author and token can extend it, but not shorten it. If a service would lose its last healthy instance, nothing is drained and the exit code is 2.
 
     $ consul drain start -service=web -node=app-1 -reason="bad disk" -for=2h
     $ consul drain start -service=web -tag=canary -reason="error rate" -dry-run
@@ -58,6 +59,7 @@ A drain lasts until it is stopped or its time is up, also if its target is dereg
         const started = await consul.drains.start({ ...selection, ...terms, Force: force, DryRun: isDryRun })
         if (flags.format === 'json') printJson(io, started)
         else for (const each of started.Drains) printStarted(io, each)
+        for (const each of started.Drains) if (outlasts(each, flags.for)) io.err(listed(io, keptEnd(each)))
         if (started.LastHealthy.length === 0) return 0
         const names = started.LastHealthy.map((name) => name || 'a service that the token may not read').join(', ')
         io.err(listed(io, `No healthy instance of ${names} would remain.${force ? '' : ' This needs -force.'}`))
@@ -153,7 +155,7 @@ function ownByTarget(author: string, drains: readonly Drain[]): Drain[][] {
   return [...byTarget.values()]
 }
 
-const authorOf = ({ Author }: Drain) => Author || 'an unnamed author'
+const authorOf = ({ Author }: Drain) => shownAuthor(Author) || 'an unnamed author'
 const notOwn = (drain: Drain, differsInReason: boolean) =>
   `No drain ${differsInReason ? 'has that reason' : 'of yours matches'}. ${targetOf(drain)} is drained by ${authorOf(drain)} (${drain.ID}): ${drain.Reason}. To stop it, give its ID${differsInReason ? '' : ', -author or -all'}.`
 const several = (drain: Drain) =>
@@ -238,11 +240,21 @@ function printStarted(io: Io, drain: Drain): void {
     io.err(listed(io, `Warning: ${targetOf(drain)} is not in the catalog. The drain applies when it registers.`))
 }
 
+/** Whether it has kept the end of the drain that it renews. The servers round a duration up. */
+function outlasts({ StartedAt, EndsAt }: Drain, duration: string | undefined): boolean {
+  const wantedMs = parseAge(duration ?? '')
+  if (!wantedMs) return false
+  return EndsAt === null || Date.parse(EndsAt) - Date.parse(StartedAt) > wantedMs + 1
+}
+
+const keptEnd = (drain: Drain) =>
+  `Warning: ${targetOf(drain)} was already drained with this reason, author and token, so the drain still lasts until ${drain.EndsAt === null ? 'it is stopped' : inSeconds(drain.EndsAt)}. To shorten it, stop it. For a separate drain, give another -reason.`
+
 const HEADER = ['ID', 'Node', 'Service', 'Instance', 'Registered', 'Author', 'Started', 'Ends', 'Reason']
 
 function rowOf({ ID, Node, ServiceName, ServiceID, Registered, Author, StartedAt, EndsAt, Reason }: Drain): string[] {
   const times = [StartedAt, EndsAt ?? ''].map(inSeconds)
-  return [ID, Node, ServiceName, ServiceID, Registered ? 'yes' : 'no', Author, ...times, Reason].map(
+  return [ID, Node, ServiceName, ServiceID, Registered ? 'yes' : 'no', shownAuthor(Author), ...times, Reason].map(
     (cell) => cell || '-',
   )
 }

@@ -117,6 +117,8 @@ export interface DrainMethods {
 export const numberedAuthor = (author: string, number: number) =>
   number === 1 ? author : `${author} (${number})`.trimStart()
 export const unnumberedAuthor = (author: string) => author.replace(/(?:^| )\(\d+\)$/, '')
+/** A number alone names nobody. */
+export const shownAuthor = (author: string) => (unnumberedAuthor(author) === '' ? '' : author)
 
 /** @returns what is wrong with the order, if anything */
 export function drainOrderError(order: DrainOrder): string | undefined {

@@ -1,4 +1,5 @@
 /** Describes events in English, for `consul history` and for chat messages. The results may contain any character. */
+import { shownAuthor } from './drain.ts'
 import type { EventType, HistoryEvent } from './history.ts'
 
 const SERF_CHECK_ID = 'serfHealth'
@@ -65,7 +66,7 @@ export function detailsOf(event: HistoryEvent): string {
     Repeats > 0 && `flapping, ${Repeats + 1} changes since ${Since}`,
     Type.endsWith('-registered') && Address,
     Type.startsWith('instance-') && Tags.length > 0 && `tags ${someOf(Tags, TAGS_NAMED_MAX)}`,
-    Reason && (Author ? `${Author}: ${Reason}` : Reason),
+    Reason && (shownAuthor(Author) ? `${Author}: ${Reason}` : Reason),
     [CAUSES[Cause] ?? Cause, requesterOf(event)].filter(Boolean).join(' '),
     event.Services.length > 0 && `affects ${someOf(event.Services, SERVICES_NAMED_MAX)}`,
     isAboutCheck && `check ${CheckName || CheckID}${Output.trim() && `: ${Output.trim()}`}`,

@@ -84,6 +84,15 @@ test('a stop by selection names the instances that others have drained', async (
   await cli('drain stop -service=web -all')
 })
 
+test('a second start does not shorten a drain, and says so', async () => {
+  const start = (flag = '') => cli(`drain start -service=web -node=a -reason=deployment ${flag}`.trim())
+  assert.doesNotMatch(await start('-for=1d'), /Warning/)
+  assert.match(await start('-for=1h30m'), /^0 Started .*\nWarning: .* still lasts until \S+Z\. To shorten it, stop it/)
+  assert.doesNotMatch(await start(), /Warning/)
+  assert.match(await start('-for=15m'), /^0 Started drain \S+ of web on a\nWarning: .* until it is stopped/)
+  await cli('drain stop -service=web -all')
+})
+
 test('a selection that is empty, misspelled or matches nothing drains nothing', async () => {
   assert.match(await cli('drain start -node=a -service= -reason=x'), /^1 -service needs a value/)
   assert.match(await cli('drain start -service=wbe -reason=x'), /^1 .*No instance or node in the catalog matches/)

@@ -39,15 +39,14 @@ suite('drains', { skip, timeout: 300_000 }, () => {
     await button(page, 'Stop drain').waitFor()
   })
 
-  test('a drain that would shorten another one asks first, and one with another reason is separate', async () => {
+  test('a drain that would shorten another one is refused, and one with another reason is separate', async () => {
     await button(page, 'Drain').click()
     await shown(page.getByRole('dialog'), 'ann: bad disk')
     await page.getByLabel('Reason').fill('bad disk')
     await page.getByLabel('Your name').fill('ann')
     await page.getByRole('dialog').getByLabel('Ends').selectOption('15m')
     await answer(page, 'Drain')
-    await shown(page, 'Change the end of the existing drain?')
-    await page.keyboard.press('Enter')
+    await shown(page, 'To shorten it, stop it')
     await page.getByLabel('Reason').fill('deploy')
     await answer(page, 'Drain')
     await button(page, 'Stop drain').nth(1).waitFor()
@@ -55,6 +54,48 @@ suite('drains', { skip, timeout: 300_000 }, () => {
       'bad disk true',
       'deploy false',
     ])
+  })
+
+  test("another token's drain is not renewed, one's own is extended, and a number is no author", async () => {
+    const { SecretID } = await ui.token('service "web" { policy = "write" } node_prefix "" { policy = "read" }')
+    const narrow = await open(page.url(), ui.loggedIn(SecretID))
+    async function drain(reason: string, author: string, ends: string, others: number): Promise<void> {
+      await button(narrow, 'Drain').click()
+      await narrow
+        .getByRole('list', { name: 'Existing drains' })
+        .getByRole('listitem')
+        .nth(others - 1)
+        .waitFor()
+      await narrow.getByLabel('Reason').fill(reason)
+      await narrow.getByLabel('Your name').fill(author)
+      await narrow.getByRole('dialog').getByLabel('Ends').selectOption(ends)
+      await answer(narrow, 'Drain')
+    }
+    await drain('bad disk', 'ann', '15m', 2)
+    await narrow.getByRole('dialog').waitFor({ state: 'detached' })
+    await drain('bad disk', 'ann', '2h', 3)
+    await answer(narrow, 'Extend drain')
+    await button(narrow, 'Cancel').last().waitFor({ state: 'detached' })
+    await narrow.context().close()
+    for (const Reason of ['one', 'two']) await ui.must('POST', '/v1/drains', { Node: 'n1', ServiceName: 'web', Reason })
+    await button(page, 'Stop drain').nth(4).waitFor()
+    assert.equal(await page.getByText('(2)', { exact: true }).count(), 0)
+    for (const { ID } of await drains()) await ui.must('DELETE', `/v1/drains/${ID}`)
+  })
+
+  test('Cancel ends a drain whose dry run hangs', async () => {
+    await page.route('**/v1/drains*', (route) => (route.request().method() === 'POST' ? undefined : route.fallback()))
+    await button(page, 'Drain').click()
+    await page.getByLabel('Reason').fill('oops')
+    const sent = page.waitForRequest((request) => request.method() === 'POST' && request.url().includes('/v1/drains'))
+    await answer(page, 'Drain')
+    const dryRun = await sent
+    await page.locator('dialog [aria-busy=true]').waitFor()
+    const aborted = page.waitForEvent('requestfailed', (request) => request === dryRun)
+    await answer(page, 'Cancel')
+    await aborted
+    await page.unrouteAll()
+    assert.deepEqual(await drains(), [])
   })
 
   test("the drain of a stopped agent's node is listed and can be stopped", async () => {

@@ -1,9 +1,9 @@
 /** The dialog that drains an instance or a node. What needs a second look gets a confirmation of its own. */
-import { useId, useState } from 'preact/hooks'
-import type { Drain, DrainRequest } from '../../../src/api/index.ts'
+import { useId, useLayoutEffect, useState } from 'preact/hooks'
+import type { Drain } from '../../../src/api/index.ts'
 import { DRAIN_AUTHOR_CHARS_MAX, DRAIN_REASON_CHARS_MAX } from '../../../src/base/limits/table.ts'
 import { hasControls } from '../../../src/base/text/controls.ts'
-import type { DrainTarget } from '../../../src/model/catalog/drain.ts'
+import { type DrainTarget, shownAuthor } from '../../../src/model/catalog/drain.ts'
 import { agentOf } from '../../agent.ts'
 import {
   Button,
@@ -36,6 +36,8 @@ export function DrainDialog({ datacenter, target, onClose }: DialogProps) {
   const [isBusy, setBusy] = useState(false)
   const [isTried, setTried] = useState(false)
   const [failure, setFailure] = useState('')
+  const [closing] = useState(() => new AbortController())
+  useLayoutEffect(() => () => closing.abort(), [])
   const { value: ofNode = [] } = useOptionalRead<Drain[]>(datacenter, 'drains', { node: target.Node })
   const existing = ofNode.filter(({ ServiceID }) => isSameName(ServiceID, target.ServiceID))
   const [Reason, Author] = [reason.trim(), author.trim()]
@@ -50,12 +52,25 @@ export function DrainDialog({ datacenter, target, onClose }: DialogProps) {
     if (reasonError || authorError || isBusy) return
     setBusy(true)
     setFailure('')
+    const { signal } = closing
+    let isSent = false
     try {
-      if (!(await start(datacenter, { ...target, Reason, Author, Duration: duration || undefined }, existing))) return
+      const request = { ...target, Reason, Author, Duration: duration || undefined }
+      const { drains } = agentOf(datacenter)
+      const { Drains, LastHealthy } = await drains.start({ ...request, DryRun: true }, { signal })
+      signal.throwIfAborted()
+      const planned = Drains[0]!
+      const renewed = existing.find((each) => renews(planned, each))
+      if (renewed && endOf(planned) <= endOf(renewed)) return setFailure(texts.notShortened)
+      if (!(await confirmPlan(datacenter, renewed, LastHealthy)) || signal.aborted) return
+      // From here on it cannot be taken back, so its outcome is reported even if the dialog is closed.
+      isSent = true
+      await drains.start({ ...request, Force: LastHealthy.length > 0 })
       toast(texts.started(nameOf(target)))
-      onClose()
+      if (!signal.aborted) onClose()
     } catch (error) {
-      setFailure(drainFailure(error))
+      if (!signal.aborted) setFailure(drainFailure(error))
+      else if (isSent) toast(drainFailure(error), { tone: 'critical' })
     } finally {
       setBusy(false)
     }
@@ -65,7 +80,7 @@ export function DrainDialog({ datacenter, target, onClose }: DialogProps) {
   const footer = (
     <>
       <Button onClick={onClose}>{common.cancel}</Button>
-      <Button kind="primary" type="submit" form={form}>
+      <Button kind="primary" type="submit" form={form} busy={isBusy}>
         {texts.drain}
       </Button>
     </>
@@ -80,7 +95,7 @@ export function DrainDialog({ datacenter, target, onClose }: DialogProps) {
         <NameList
           title={texts.existing}
           items={existing}
-          show={(each) => [each.Author, each.Reason].filter(Boolean).join(': ')}
+          show={(each) => [shownAuthor(each.Author), each.Reason].filter(Boolean).join(': ')}
         />
         {failure && <Notice tone="critical">{failure}</Notice>}
       </form>
@@ -88,17 +103,15 @@ export function DrainDialog({ datacenter, target, onClose }: DialogProps) {
   )
 }
 
+/** A plan has the author of the drain that it renews, and a list shows each token the drains that are its own. */
+const renews = (planned: Drain, other: Drain) =>
+  (['Reason', 'Author', 'AccessorID'] as const).every((field) => planned[field] === other[field])
+
+const endOf = ({ EndsAt }: Drain) => (EndsAt === null ? Number.POSITIVE_INFINITY : Date.parse(EndsAt))
+
 /** @returns false if the user has declined a confirmation */
-async function start(datacenter: string, request: DrainRequest, existing: readonly Drain[]): Promise<boolean> {
+async function confirmPlan(datacenter: string, renewed: Drain | undefined, lastHealthy: readonly string[]) {
   const texts = useDrainTexts.current()
-  const { drains } = agentOf(datacenter)
-  const { Drains, LastHealthy } = await drains.start({ ...request, DryRun: true })
-  // The plan has the author of the drain that it renews. The list may hide a drain's token.
-  const renewed = existing.find(({ Reason, Author, AccessorID }) =>
-    Drains.some(
-      (each) => each.Reason === Reason && each.Author === Author && ['', each.AccessorID].includes(AccessorID),
-    ),
-  )
   if (renewed !== undefined) {
     const body = (
       <>
@@ -109,12 +122,8 @@ async function start(datacenter: string, request: DrainRequest, existing: readon
     if (!(await confirm({ title: texts.renewQuestion, body, action: texts.renew, datacenter, danger: true })))
       return false
   }
-  const Force = LastHealthy.length > 0
-  if (Force) {
-    const names = LastHealthy.map((name) => name || texts.unreadable).join(useCommonTexts.current().separator)
-    const question = { title: texts.forceQuestion, body: texts.lastHealthy(names), action: texts.force }
-    if (!(await confirm({ ...question, datacenter, danger: true }))) return false
-  }
-  await drains.start({ ...request, Force })
-  return true
+  if (lastHealthy.length === 0) return true
+  const names = lastHealthy.map((name) => name || texts.unreadable).join(useCommonTexts.current().separator)
+  const question = { title: texts.forceQuestion, body: texts.lastHealthy(names), action: texts.force }
+  return confirm({ ...question, datacenter, danger: true })
 }

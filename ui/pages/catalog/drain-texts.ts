@@ -16,10 +16,12 @@ export const useDrainTexts = defineTexts({
     unreadable: 'a service that you may not read',
     oneLine: (charsMax: number) => `Enter one line of at most ${charsMax} characters.`,
     existing: 'Existing drains',
-    renewQuestion: 'Change the end of the existing drain?',
+    renewQuestion: 'Extend the existing drain?',
     renewHelp:
-      'It has the same reason and name, so the new drain replaces it. For a separate drain, give another reason.',
-    renew: 'Replace drain',
+      'It has the same reason, name and token, so it gets the later end. For a separate drain, give another reason.',
+    renew: 'Extend drain',
+    notShortened:
+      'Nothing was changed: a drain with this reason, name and token lasts at least as long. To shorten it, stop it. For a separate drain, give another reason.',
     forceQuestion: 'Drain the last healthy instance?',
     force: 'Drain anyway',
     failures: {
@@ -59,9 +61,11 @@ export const useDrainTexts = defineTexts({
     unreadable: '某个你无权读取的服务',
     oneLine: (charsMax) => `请输入一行文字，最多 ${charsMax} 个字符。`,
     existing: '现有的摘流',
-    renewQuestion: '要更改现有摘流的结束时间吗？',
-    renewHelp: '它的原因和操作人相同，因此会被新的摘流取代。如需单独的摘流，请填写其他原因。',
-    renew: '取代摘流',
+    renewQuestion: '要延长现有的摘流吗？',
+    renewHelp: '它的原因、操作人和令牌相同，因此将采用较晚的结束时间。如需单独的摘流，请填写其他原因。',
+    renew: '延长摘流',
+    notShortened:
+      '未做更改：已有原因、操作人和令牌相同的摘流，且不会更早结束。如需缩短，请先停止它。如需单独的摘流，请填写其他原因。',
     forceQuestion: '要对最后一个健康的实例摘流吗？',
     force: '仍然摘流',
     failures: {

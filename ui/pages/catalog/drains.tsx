@@ -1,7 +1,7 @@
 /** The notices of drains, with the button that stops one. */
 import { useState } from 'preact/hooks'
 import { ApiError, type Drain, type HealthCheck, UnsupportedFeatureError } from '../../../src/api/index.ts'
-import type { DrainTarget } from '../../../src/model/catalog/drain.ts'
+import { type DrainTarget, shownAuthor } from '../../../src/model/catalog/drain.ts'
 import { drainIdOf } from '../../../src/model/catalog/drain-check.ts'
 import { agentOf, reasonOf } from '../../agent.ts'
 import { Button, confirm, Facts, Notice, RelativeTime, toast, useCommonTexts } from '../../components/kit/index.ts'
@@ -124,7 +124,7 @@ export function DrainFacts({ drain }: { drain: Drain }) {
       inline
       facts={[
         [texts.reason, Reason],
-        [texts.by, Author],
+        [texts.by, shownAuthor(Author)],
         [texts.login, Identity],
         [texts.token, AccessorID],
         [texts.since, <RelativeTime time={StartedAt} />],

@@ -1,7 +1,9 @@
 /** The timeline of the catalog, newest first. Its first page is live, and the URL holds the selection and the page. */
+
 import { History } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { HistoryEvent, HistoryPage } from '../../../src/api/index.ts'
+import { shownAuthor } from '../../../src/model/catalog/drain.ts'
 import {
   Button,
   Card,
@@ -103,7 +105,8 @@ function Row({ datacenter, event, phase }: EventProps & { datacenter: string }) 
   const texts = useHistoryTexts()
   const language = useLanguage()
   const timeText = (time: string) => new Date(time).toLocaleString(language)
-  const { Type, Time, Node, ServiceName, ServiceID, PeerName: peer, Cause, Author, Reason, Services, Since } = event
+  const { Type, Time, Node, ServiceName, ServiceID, PeerName: peer, Cause, Reason, Services, Since } = event
+  const Author = shownAuthor(event.Author)
   const { CheckID, CheckName, Output, AccessorID, TokenDescription, CallerAddress, Repeats } = event
   const isRequested = Cause === '' || Cause === 'request' || Cause === 'unknown'
   const tags = event.Tags?.join(', ')

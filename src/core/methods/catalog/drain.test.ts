@@ -181,7 +181,7 @@ suite('a drain', () => {
     assert.equal(cluster.call('Session.List', {}).Sessions!.length, 2)
   })
 
-  test('replaces only one with its author and reason, and shortens none without an author', () => {
+  test('replaces only one with its author and reason, and shortens none', () => {
     const { start, list } = setup()
     const HOUR = 3600e9
     for (const Author of ['ann', 'root', '']) start({ ...WEB_A, Author })
@@ -191,14 +191,30 @@ suite('a drain', () => {
     start({ ...WEB_A, Duration: 2 * HOUR })
     start({ ...WEB_A, Author: 'root', Reason: 'deployment', Duration: HOUR })
     const shown = list().map(({ Author, Reason, EndsAt }) => `${Author}: ${Reason}${EndsAt ? ', ends' : ''}`)
-    const expected = [
-      '(2): bad disk, ends',
-      ': bad disk',
-      'ann: bad disk, ends',
-      'root (2): deployment, ends',
-      'root: bad disk',
-    ]
+    const expected = ['(2): bad disk, ends', ': bad disk', 'ann: bad disk', 'root (2): deployment', 'root: bad disk']
     assert.deepEqual(shown.sort(), expected)
+  })
+
+  test('that is renewed keeps the later end', () => {
+    const { start, list } = setup()
+    const hoursAfter = (hours: number) => {
+      start({ ...WEB_A, Author: 'root', Duration: hours * 3600e9 })
+      return list().map(({ StartedAt, EndsAt }) => EndsAt && Math.round((EndsAt - StartedAt) / 3600e3))
+    }
+    assert.deepEqual([2, 1, 3, 0, 1].map(hoursAfter), [[2], [2], [3], [0], [0]])
+  })
+
+  test('shows a narrow token whether it is its own', () => {
+    const { start, list } = setup()
+    const rules = 'service "web" { policy = "write" } node_prefix "" { policy = "read" }'
+    const [own, other] = [tokenWith(rules), tokenWith(`${rules} `)]
+    for (const token of [own, other]) start(WEB_A, token)
+    assert.deepEqual(
+      list(own)
+        .map(({ AccessorID }) => AccessorID)
+        .sort(),
+      ['', rules],
+    )
   })
 
   test('on the shared node survives a registration that replaces the checks', () => {

@@ -102,7 +102,8 @@ export const drainMethods = {
     for (const drain of Node === '' ? storedDrains(txn) : storedDrains(txn, Node)) {
       if (slice.full()) yield
       if (ServiceName !== '' && fold(drain.ServiceName) !== fold(ServiceName)) continue
-      const listed = { ...drain, AccessorID: seesCallers ? drain.AccessorID : '', Registered: isInEffect(txn, drain) }
+      const seesToken = seesCallers || drain.AccessorID === authorizer.accessor
+      const listed = { ...drain, AccessorID: seesToken ? drain.AccessorID : '', Registered: isInEffect(txn, drain) }
       if (drain.Identity && !maySeeCatalogIdentity(untracked(authorizer), drain)) delete listed.Identity
       if (mayRead(drain, authorizer)) Drains.push(listed)
       else if (isForAgent && authorizer.allowed('node', 'write', drain.Node))
@@ -113,25 +114,27 @@ export const drainMethods = {
 } satisfies Partial<MethodTable>
 
 /**
- * Applying a drain replaces one with its author and token. So it takes the author of the drain that it renews, or else
- * one that the target does not have yet.
+ * Applying a drain replaces one with its author and token. So it takes the author of the drain that it renews, and the
+ * later of their ends, or else an author that the target does not have yet.
  */
 function apart(txn: ReadTxn, drain: StoredDrain): StoredDrain {
   const others = drainsOf(txn, drain).filter(({ AccessorID }) => AccessorID === drain.AccessorID)
-  let Author = others.find((other) => renews(drain, other))?.Author
-  for (let number = 1; Author === undefined; number++) {
-    const candidate = numberedAuthor(drain.Author, number)
-    if (others.every((other) => other.Author !== candidate)) Author = candidate
+  const renewed = others.find((other) => renews(drain, other))
+  if (renewed !== undefined)
+    return { ...drain, Author: renewed.Author, EndsAt: (endOf(renewed) > endOf(drain) ? renewed : drain).EndsAt }
+  for (let number = 1; ; number++) {
+    const Author = numberedAuthor(drain.Author, number)
+    if (others.every((other) => other.Author !== Author)) return { ...drain, Author }
   }
-  return { ...drain, Author }
 }
+
+const endOf = ({ EndsAt }: StoredDrain) => EndsAt || Number.POSITIVE_INFINITY
 
 /**
  * People and scripts share accounts and tokens, so only the reason shows that a drain is the same. One without an author
- * could be anybody's, and is never shortened.
+ * could be anybody's, so a shorter one is separate.
  */
 function renews(drain: StoredDrain, other: StoredDrain): boolean {
-  const endOf = ({ EndsAt }: StoredDrain) => EndsAt || Number.POSITIVE_INFINITY
   const isSameAuthor = drain.Author === other.Author || drain.Author === unnumberedAuthor(other.Author)
   return isSameAuthor && drain.Reason === other.Reason && (drain.Author !== '' || endOf(drain) >= endOf(other))
 }
