@@ -189,7 +189,12 @@ export class Checks {
     const checkMax = entry.run.OutputMaxSize
     const max = checkMax > 0 ? Math.min(checkMax, settings.checkOutputMaxSize) : settings.checkOutputMaxSize
     const stored = truncated(output, max)
+    const isFirst = entry.hasResult === undefined && entry.check.Status === 'critical' && entry.check.Output === ''
     this.update(now, id, status, stored)
+    if (isFirst && status === 'critical' && entry.check.Output === '') {
+      entry.hasUnsentFailure = true
+      this.#state.touchCheck(id)
+    }
     entry.lastOutput = stored
     this.#expiries.set(now, id, entry.run.TTL / NANOS_PER_MS)
     return stored

@@ -65,6 +65,8 @@ export interface CheckEntry {
   criticalSince: Instant | null
   /** Set by its first result, and kept with its status when it is registered again. */
   hasResult?: true
+  /** Its first result is a failure that changes nothing in its row, and the catalog has not been told yet. */
+  hasUnsentFailure?: boolean
   /** The output of a TTL check's last update. */
   lastOutput: string
   /** The service is deregistered after the check has been critical this long; 0 means never. */

@@ -84,7 +84,9 @@ export class SyncWrites {
   /** Writes a service, checks, or both, atomically. */
   *register(token: string, Service: NodeService | undefined, rows: HealthCheck[]): Task<Failure | undefined> {
     const { state, settings } = this.deps
-    const Checks = this.#forced(rows)
+    // A row that this write creates would still look as if it awaited its first result.
+    const failed = rows.filter(({ CheckID }) => state.check(CheckID)?.hasUnsentFailure && state.listed.check(CheckID))
+    const Checks = this.#forced(rows, failed)
     const sent = Checks.length > 1 ? { Checks } : Checks[0] && { Check: Checks[0] }
     const call = registration(settings, token, { ...(Service && { Service }), ...sent })
     const owner = Service?.ID ?? rows[0]!.ServiceID
@@ -103,7 +105,13 @@ export class SyncWrites {
       this.unwritten.services.delete(Service.ID)
       if (!state.dirty.services.has(Service.ID)) state.retagged.delete(Service.ID)
     }
-    for (const row of rows) this.#checkWritten(row)
+    for (const row of rows) {
+      this.#checkWritten(row)
+      const entry = state.check(row.CheckID)
+      if (!entry?.hasUnsentFailure) continue
+      if (failed.includes(row)) entry.hasUnsentFailure = false
+      else state.touchCheck(row.CheckID)
+    }
     return undefined
   }
 
@@ -224,11 +232,13 @@ export class SyncWrites {
   }
 
   /**
-   * The catalog ignores a write that changes only how a check is run. Such a check is preceded, in the same request, by
-   * a copy with a difference that the catalog does notice.
+   * The catalog ignores a write that changes only how a check is run, or nothing, as a first failure without an output
+   * does. Such a check is preceded, in the same request, by a copy with a difference that the catalog does notice.
    */
-  #forced(rows: HealthCheck[]): HealthCheck[] {
-    const ignored = rows.filter((row) => runsDifferently(row, this.deps.state.listed.check(row.CheckID)))
+  #forced(rows: HealthCheck[], failed: readonly HealthCheck[]): HealthCheck[] {
+    const ignored = rows.filter(
+      (row) => failed.includes(row) || runsDifferently(row, this.deps.state.listed.check(row.CheckID)),
+    )
     const copies = ignored.slice(0, Math.max(0, CHECKS_MAX - rows.length))
     return [...copies.map((row) => ({ ...row, Notes: `${row.Notes}.` })), ...rows]
   }

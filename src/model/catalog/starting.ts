@@ -8,7 +8,12 @@ export interface StoredCheck {
   ModifyIndex?: number
 }
 
-/** A failure may have no output either, but it modifies the check. Nothing runs a check that has no type. */
-export function awaitsFirstResult({ Status, Output, Type, CreateIndex, ModifyIndex }: StoredCheck): boolean {
-  return Status === 'critical' && Output === '' && Boolean(Type) && CreateIndex === ModifyIndex
+/** Whether the check says nothing of a result. Nothing runs a check that has no type. */
+export function lacksResult({ Status, Output, Type }: StoredCheck): boolean {
+  return Status === 'critical' && Output === '' && Boolean(Type)
+}
+
+/** A failure may have no output either, but it modifies the check. */
+export function awaitsFirstResult(check: StoredCheck): boolean {
+  return lacksResult(check) && check.CreateIndex === check.ModifyIndex
 }

@@ -15,7 +15,7 @@ import { type HealthCheck, hasTtlExpired } from '../../../model/catalog/health.t
 import { type EventType, NO_EVENT, type StoredEvent } from '../../../model/catalog/history.ts'
 import { NOTIFY_CURSOR_PREFIX, NOTIFY_LEDGER_PREFIX } from '../../../model/catalog/notify.ts'
 import type { Cause } from '../../../model/catalog/origin.ts'
-import { awaitsFirstResult } from '../../../model/catalog/starting.ts'
+import { lacksResult } from '../../../model/catalog/starting.ts'
 import { unsyncedKindOf } from '../../../model/catalog/unsynced-check.ts'
 import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
 import { tokenByAccessor } from '../acl/acl.ts'
@@ -211,11 +211,12 @@ class Derivation {
     }
   }
 
-  /** A check is critical before it has run, so only its output shows that its first result is a failure. */
+  /** A check is critical before it has run, so its first failure shows as an output, or as a write of the same row. */
   #firstResult(before: HealthCheck, after: HealthCheck): void {
     const isSame = before.ServiceName === after.ServiceName && before.ServiceID === after.ServiceID
-    const hasFailed = awaitsFirstResult(before) && after.Status === 'critical' && after.Output !== ''
-    if (isSame && hasFailed && !isMaintenanceId(after.CheckID)) this.#transition(before, after)
+    if (!isSame || !lacksResult(before) || after.Status !== 'critical' || isMaintenanceId(after.CheckID)) return
+    if (after.Output !== '' || deepEqual({ ...before, ModifyIndex: after.ModifyIndex }, after))
+      this.#transition(before, after)
   }
 
   #transition(before: HealthCheck | undefined, after: HealthCheck | undefined, cause?: Cause): void {
