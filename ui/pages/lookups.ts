@@ -1,11 +1,24 @@
 /** The lookups of what refers to a config entry, a peering, a prepared query or a session, for their confirmations. */
-import type { ConfigEntry, HealthCheck, PreparedQuery } from '../../src/api/index.ts'
+import {
+  type ConfigEntry,
+  type Consul,
+  type HealthCheck,
+  type PreparedQuery,
+  UnsupportedFeatureError,
+} from '../../src/api/index.ts'
 import { isProxy } from '../../src/api/overview/failures.ts'
-import { defineTexts, type Lookup } from '../components/kit/index.ts'
+import { type Affected, defineTexts, type Lookup, readFirst, unread } from '../components/kit/index.ts'
 import { linkTo } from '../router.ts'
 import { nodeLink, serviceLink } from './catalog/links.ts'
 import { type EntryId, idOfEntry } from './config/kinds.ts'
-import { REFERRERS, type Reference, refersTo, servedBy } from './config/references.ts'
+import { contentsOf, REFERRERS, type Reference, refersTo, servedBy } from './config/references.ts'
+import { linkToEntry } from './kv-links.ts'
+import { losesQuery } from './queries/resolve.ts'
+
+/** No index leads from a session to its keys, so they are searched for, in this much of the store. */
+const SCAN_KEYS_MAX = 10_000
+const SCAN_PAGE_KEYS = 1000
+const SCAN_BYTES_MAX = 16 * 2 ** 20
 
 const useTexts = defineTexts({
   en: {
@@ -16,6 +29,9 @@ const useTexts = defineTexts({
     query: 'prepared query',
     sessions: 'sessions',
     session: 'ends session',
+    keys: 'keys',
+    key: 'locked key',
+    contents: { intention: 'removes intention', linked: 'unlinks service', exported: 'ends export of' },
   },
   'zh-CN': {
     entries: '配置项',
@@ -25,6 +41,9 @@ const useTexts = defineTexts({
     query: '预定义查询',
     sessions: '会话',
     session: '将失效的会话',
+    keys: '键',
+    key: '被锁定的键',
+    contents: { intention: '将删除的意图', linked: '将取消关联的服务', exported: '将停止导出的服务' },
   },
 })
 
@@ -79,6 +98,13 @@ export function usersOfEntry(datacenter: string, id: EntryId): Lookup[] {
   ]
 }
 
+/** What the entry itself sets up for other services. */
+export function lostWithEntry(datacenter: string, entry: ConfigEntry | null | undefined): Lookup[] {
+  const texts = useTexts.current()
+  const lost = (entry ? contentsOf(entry) : []).map(({ kind, name }) => ({ kind: texts.contents[kind], name }))
+  return lost.length === 0 ? [] : [{ what: texts.entries, datacenter, find: async () => lost }]
+}
+
 export function usersOfPeer(datacenter: string, name: string): Lookup[] {
   const refers = ({ Service }: PreparedQuery) =>
     [Service, ...(Service.Failover?.Targets ?? [])].some(({ Peer }) => Peer === name)
@@ -89,14 +115,54 @@ export function usersOfPeer(datacenter: string, name: string): Lookup[] {
   ]
 }
 
-export const usersOfQuery = (datacenter: string, name: string): Lookup[] => [
-  proxiesWith(datacenter, 'DestinationName', name),
-]
+/** The proxies with an upstream that leads to the query now, and not after its rename or, without one, its deletion. */
+export function usersOfQuery(datacenter: string, stored: PreparedQuery, newName?: string): Lookup[] {
+  const texts = useTexts.current()
+  // A filter cannot tie a type and a name to the same upstream, so it only selects the proxies to read.
+  const prefix = (stored.Name ?? '').replace(/[^\w-].*/s, '')
+  const field = 'Service.Proxy.Upstreams.Destination'
+  const filter = `${field}Type == "prepared_query" and ${field}Name matches "(?i)^(${stored.ID}|${prefix})"`
+  const find: Lookup['find'] = async ({ ui, catalog, query }, options) => {
+    const [proxies, queries] = await Promise.all([ui.services({ ...options, filter }), query.list(options)])
+    const loses = losesQuery(queries.value, stored, newName)
+    const { results, isCut } = await readFirst(proxies.value.filter(isProxy), async ({ Name }) => {
+      const upstreams = (await catalog.service(Name, options)).value.flatMap(
+        (each) => each.ServiceProxy?.Upstreams ?? [],
+      )
+      const isUser = upstreams.some((each) => each.DestinationType === 'prepared_query' && loses(each.DestinationName))
+      return isUser ? [{ kind: texts.proxy, name: Name, href: serviceLink(datacenter, Name) }] : []
+    })
+    return [...results.flat(), ...(isCut ? [unread(texts.proxies, datacenter)] : [])]
+  }
+  return [{ what: texts.proxies, datacenter, find }]
+}
 
-/** A prepared query is deleted with its session. */
-export const usersOfSession = (datacenter: string, id: string): Lookup[] => [
-  queriesWith(datacenter, ({ Session }) => Session === id),
-]
+/** Consul's servers send all keys in one response, which is asked of them only if there are few. */
+async function* allKeys({ kv }: Consul, options: { signal: AbortSignal }) {
+  try {
+    yield* kv.scan('', { ...options, pageSize: SCAN_PAGE_KEYS })
+  } catch (error) {
+    if (!(error instanceof UnsupportedFeatureError) || (await kv.keys('', options)).value.length > SCAN_PAGE_KEYS)
+      throw error
+    yield* kv.scan('', options)
+  }
+}
+
+/** A prepared query is deleted with its session, and its keys are deleted or released. */
+export function usersOfSession(datacenter: string, id: string): Lookup[] {
+  const texts = useTexts.current()
+  const find: Lookup['find'] = async (consul, options) => {
+    const locked: Affected[] = []
+    let [keys, bytes] = [0, 0]
+    for await (const { Key, Value, Session } of allKeys(consul, options)) {
+      if (Session === id) locked.push({ kind: texts.key, name: Key, href: linkToEntry(datacenter, Key) })
+      bytes += Value.length
+      if (++keys > SCAN_KEYS_MAX || bytes > SCAN_BYTES_MAX) return [...locked, unread(texts.keys, datacenter)]
+    }
+    return locked
+  }
+  return [{ what: texts.keys, datacenter, find }, queriesWith(datacenter, ({ Session }) => Session === id)]
+}
 
 /** A session ends when one of its checks is deregistered. */
 export function usersOfChecks(datacenter: string, node: string, checks: readonly HealthCheck[]): Lookup[] {

@@ -67,22 +67,35 @@ export interface EmptyNameRule {
   line?: number
 }
 
-/** The first such rule of each resource, unless the rules also have the prefix form, as those for two versions do. */
-export function emptyNameRules(rules: string): EmptyNameRule[] {
-  const lines = new Map<string, number>()
+/** A rule for a name or prefix, such as `role_prefix "pay-"`. */
+export interface NamedRule {
+  block: string
+  name: string
+  line: number
+}
+
+/** Rules with a syntax error have none. */
+export function namedRules(rules: string): NamedRule[] {
+  const found: NamedRule[] = []
 
   function visit(node: Node, outer: readonly string[]): void {
     if (node.kind === 'list') for (const element of node.items) visit(element, outer)
     if (node.kind !== 'object') return
     for (const { keys, value } of node.items) {
       const path = [...outer, ...keys.map(keyText)]
-      const block = path[0]?.toLowerCase() ?? ''
       if (path.length < 2) visit(value, path)
-      else if (path[1] === '' && !lines.has(block)) lines.set(block, keys[1 - outer.length]!.line)
+      else found.push({ block: path[0]!.toLowerCase(), name: path[1]!, line: keys[1 - outer.length]!.line })
     }
   }
 
   visit(treeOf(rules), [])
+  return found
+}
+
+/** The first such rule of each resource, unless the rules also have the prefix form, as those for two versions do. */
+export function emptyNameRules(rules: string): EmptyNameRule[] {
+  const lines = new Map<string, number>()
+  for (const { block, name, line } of namedRules(rules)) if (name === '' && !lines.has(block)) lines.set(block, line)
   return NAMED.filter((resource) => lines.has(resource) && !lines.has(`${resource}_prefix`)).map((resource) => ({
     resource,
     line: lines.get(resource)!,

@@ -73,6 +73,82 @@ suite('what an action affects', { skip, timeout: 300_000 }, () => {
     await answer('Cancel')
   })
 
+  test('a role names the policies that may hand it out, and a rename into or out of their rules asks', async () => {
+    const { ID } = await all.ui.must<{ ID: string }>('PUT', '/v1/acl/role', { Name: 'pay-a' })
+    for (const [Name, rule] of [
+      ['lead', 'role "pay-a"'],
+      ['deputy', 'role_prefix "ops-"'],
+    ])
+      await all.ui.must('PUT', '/v1/acl/policy', { Name, Rules: `${rule} { policy = "write" }` })
+    await go(`acls/roles/${ID}`)
+    await all.page.getByRole('row', { name: /lead.*role "pay-a"/ }).waitFor()
+    await button('Delete').click()
+    await affected(all.page, 'lead')
+    await answer('Cancel')
+    await field(all.page, 'Name').fill('ops-a')
+    await button('Save').click()
+    for (const each of ['lead', 'deputy']) await affected(all.page, each)
+    await answer('Rename')
+    await saved(all.page)
+  })
+
+  test('a template names the proxies that it serves, a session its keys, and a gateway its services', async () => {
+    const { must } = all.ui
+    const create = async (method: 'PUT' | 'POST', path: string, body: object) =>
+      (await must<{ ID: string }>(method, path, body)).ID
+    const Template = { Type: 'name_prefix_match' }
+    const query = await create('POST', '/v1/query', { Name: 'geo-', Template, Service: { Service: 'db' } })
+    const Upstreams = [{ DestinationType: 'prepared_query', DestinationName: 'GEO-db', LocalBindPort: 9000 }]
+    for (const Service of [
+      { Kind: 'connect-proxy', Service: 'app-proxy', Port: 1, Proxy: { DestinationServiceName: 'app', Upstreams } },
+      { Kind: 'ingress-gateway', Service: 'ing', Port: 2 },
+    ])
+      await must('PUT', '/v1/catalog/register', { Node: 'external', Address: '10.0.0.1', Service })
+    const acquire = await create('PUT', '/v1/session/create', { Node: 'external', Checks: [], NodeChecks: [] })
+    await all.consul.kv.put('locks/a', '', { acquire })
+    const Listeners = [{ Port: 80, Protocol: 'http', Services: [{ Name: 'db', MaxConnections: 5 }] }]
+    await must('PUT', '/v1/config', { Kind: 'ingress-gateway', Name: 'ing', TLS: { Enabled: true }, Listeners })
+    for (const [path, action, expected] of [
+      [`queries/${query}`, 'Delete', 'app-proxy'],
+      ['nodes/external/lock-sessions', 'Invalidate', 'locks/a'],
+      ['config/ingress-gateway/ing', 'Delete', 'unlinks service db'],
+    ] as const) {
+      await go(path)
+      await button(action).click()
+      await affected(all.page, expected)
+      await answer('Cancel')
+    }
+    await go('services/ing/upstreams')
+    await text('Also set: TLS, Listeners.Services.MaxConnections')
+  })
+
+  test('cloning a global token, and deleting a method with global tokens, say that they are replicated', async () => {
+    const { must } = all.ui
+    const method = await must<object>('GET', '/v1/acl/auth-method/sso')
+    await must('PUT', '/v1/acl/auth-method/sso', { ...method, TokenLocality: 'global' })
+    const { AccessorID } = await must<{ AccessorID: string }>('PUT', '/v1/acl/token', {})
+    for (const [path, action] of [
+      [`tokens/${AccessorID}`, 'Clone'],
+      ['auth-methods/sso/edit', 'Delete'],
+    ] as const) {
+      await go(`acls/${path}`)
+      await button(action).click()
+      await text('Datacenter dc1, and all that share its primary')
+      await answer('Cancel')
+    }
+  })
+
+  test('a deletion that is too large for the list says that only a part is restored', async () => {
+    await all.consul.kv.retention.set('large/', { versions: 2 })
+    for (let from = 0; from < 1024; from += 64)
+      await all.consul.txn(Array.from({ length: 64 }, (_, n) => ({ KV: { Verb: 'set', Key: `large/${from + n}` } })))
+    await all.consul.kv.delete('large/', { recurse: true })
+    await go('kv/large/?tab=deleted')
+    await button('Restore 1,000 keys of the latest deletion').click()
+    await text('may have more keys than the list shows')
+    await answer('Cancel')
+  })
+
   test('one deletion is restored, and a roll-back names what it deletes', async () => {
     const { kv } = all.consul
     await kv.retention.set('trash/', { versions: 20 })
@@ -85,6 +161,7 @@ suite('what an action affects', { skip, timeout: 300_000 }, () => {
     await text('creates 12 keys')
     assert.deepEqual(await listed('Delete'), ['trash/new'])
     await answer('Cancel')
+    await go('kv/trash/?tab=deleted&filter=a')
     await button('Restore the latest deletion (12 keys)').click()
     await answer('Restore')
     await text('Restored 12 keys')

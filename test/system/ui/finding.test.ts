@@ -65,6 +65,30 @@ suite('finding things', { skip, timeout: 300_000 }, () => {
       .waitFor()
   })
 
+  test('a first failure is recorded without a note too, and after a change of tags', async () => {
+    const { must } = all.ui
+    const put = (Name: string, Tags: string[] = []) =>
+      must('PUT', '/v1/agent/service/register', { Name, Tags, Check: { CheckID: Name, TTL: '1h' } })
+    for (const [name, query] of [
+      ['retagged', '?note=refused'],
+      ['silent', ''],
+    ] as const) {
+      await put(name)
+      await go(`history?service=${name}`)
+      await text('Starting')
+      if (query !== '') await put(name, ['v2'])
+      await must('PUT', `/v1/agent/check/fail/${name}${query}`)
+      await all.page
+        .getByRole('listitem')
+        .filter({ hasText: new RegExp(`Critical.*${name}`) })
+        .waitFor()
+    }
+    const [check] = (await all.consul.health.checks('silent')).value
+    assert.deepEqual([check!.Output, check!.Notes], ['', ''])
+    await go('services?filter=silent')
+    await text('Down')
+  })
+
   test("a folder's search and a query's result follow their data", async () => {
     const { page, consul } = all
     await consul.kv.put('app/deep/a', 'needle')
@@ -95,5 +119,28 @@ suite('finding things', { skip, timeout: 300_000 }, () => {
     await page.goBack()
     await all.link('303').waitFor()
     assert.equal(await page.evaluate('scrollY'), 8000)
+  })
+
+  test('Back shows as many checks as were shown', async () => {
+    const Checks = Array.from({ length: 60 }, (_, n) => ({ CheckID: `c${n}`, Name: `c${n}`, Status: 'passing' }))
+    await all.ui.must('PUT', '/v1/catalog/register', { Node: 'many', Address: '10.0.0.2', Checks })
+    await go('nodes/many/health-checks')
+    await button('Show more (10 left)').click()
+    await go('kv/long/')
+    await text('300 total')
+    await all.page.goBack()
+    await all.page.getByRole('list', { name: 'Health checks' }).getByRole('listitem').nth(59).waitFor()
+  })
+
+  test('a narrow menu shows the whole of a long tag', async () => {
+    const tag = 'traefik.http.routers.web.rule=Host(`www.example.com`) && PathPrefix(`/one`)'
+    await register('routed', 'routed', 'passing', { Tags: [tag] })
+    await all.page.setViewportSize({ width: 375, height: 700 })
+    await go('services?filter=routed')
+    await button('Tags').click()
+    const label = all.page.locator('.menu-item').getByText(tag)
+    assert.ok(await label.evaluate((element) => element.scrollWidth <= element.clientWidth))
+    const { x, width } = (await label.boundingBox())!
+    assert.ok(x >= 0 && x + width <= 375)
   })
 })

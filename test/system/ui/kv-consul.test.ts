@@ -60,5 +60,13 @@ test(`keys can be listed, edited and copied with Consul ${kind}`, {
   await page.getByText('These servers keep no history').waitFor()
   await page.goto(`${origin}/ui/dc1/kv/?tab=deleted`)
   await page.getByText('These servers keep no history').waitFor()
+
+  // Consul's index of the folder stays the same.
+  await kv.delete('app/k')
+  await page.goto(`${origin}/ui/dc1/kv/app/?filter=copy`)
+  const found = page.getByRole('link', { name: 'copy', exact: true })
+  await found.waitFor()
+  await kv.delete('app', { recurse: true })
+  await found.waitFor({ state: 'detached' })
   assert.deepEqual(errors, [])
 })

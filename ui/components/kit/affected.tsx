@@ -4,6 +4,7 @@
  */
 import type { ComponentChildren } from 'preact'
 import type { Consul } from '../../../src/api/index.ts'
+import { mapRequests } from '../../../src/base/requests.ts'
 import { agentOf, isForbidden } from '../../agent.ts'
 import { getPreference } from '../../session.ts'
 import { settings } from '../../settings.ts'
@@ -14,6 +15,10 @@ import { useCommonTexts } from './texts.ts'
 const PATIENCE_MS = 3000
 const TIMEOUT_MS = 30_000
 const NAMES_MAX = 1000
+/** Of objects that need a request each. */
+const READS_MAX = 200
+/** A browser has six connections to a host. */
+const READS_AT_ONCE = 4
 
 export interface Affected {
   /** The kind of object, in the user's language. */
@@ -29,6 +34,18 @@ export interface Lookup {
   /** @returns what it has found, and further lookups */
   find(consul: Consul, options: { signal: AbortSignal }): Promise<readonly (Affected | Lookup)[]>
 }
+
+/** Reads the first objects of a list, with a request for each. */
+export async function readFirst<T, R>(items: readonly T[], read: (item: T) => Promise<R>) {
+  return { results: await mapRequests(items.slice(0, READS_MAX), read, READS_AT_ONCE), isCut: items.length > READS_MAX }
+}
+
+/** Stands for what a lookup has left unread at its bound, so that the dialog says that more may be affected. */
+export const unread = (what: string, datacenter: string): Lookup => ({
+  what,
+  datacenter,
+  find: () => Promise.reject(new Error('too many to read')),
+})
 
 /** Runs lookups concurrently, and collects their results. */
 export class Survey {

@@ -1,7 +1,7 @@
 /** The component kit, from which all pages are built. Its styles are in `ui/styles`. */
 export { defineTexts, useLanguage } from '../../texts/define.ts'
 export { LiveValue } from '../live-value.tsx'
-export { type Affected, type Lookup, NameList } from './affected.tsx'
+export { type Affected, type Lookup, NameList, readFirst, unread } from './affected.tsx'
 export { Badge, HEALTH_ICONS, type Health, Status, TagList } from './badge.tsx'
 export { Actions, Button } from './button.tsx'
 export { Copy } from './copy.tsx'
@@ -15,7 +15,7 @@ export { type Confirmation, cancelConfirmation, clearOverlays, confirm, Overlays
 export { Card, Facts, PageHeader, Stat, type Tab, Tabs } from './page.tsx'
 export { ComboField, Picker, type PickerOption } from './picker.tsx'
 export { Popover } from './popover.tsx'
-export { escapeItem, RouteContext, updateQuery, useFacets, useQuery, useQueryList } from './query.ts'
+export { escapeItem, RouteContext, updateQuery, useFacets, useLimit, useQuery, useQueryList } from './query.ts'
 export { compareText } from './sorting.ts'
 export { StaleContext, useStale } from './stale.ts'
 export { type Column, RowName, Table } from './table.tsx'

@@ -18,6 +18,12 @@ export function useQueryList(name: string): readonly string[] {
   return useMemo(() => itemsOf(value), [value])
 }
 
+/** How many rows of a list are shown, which "Show more" raises. Back needs them all to find its place. */
+export function useLimit(first: number): [number, (limit: number) => void] {
+  const limit = Math.max(first, Number.parseInt(useQuery('limit'), 10) || 0)
+  return [limit, (more) => updateQuery({ limit: String(more) })]
+}
+
 /** Applies a search and the filters of the URL. For a long list, memoize all three arguments. */
 export function useFacets<T, K extends string>(
   all: readonly T[],

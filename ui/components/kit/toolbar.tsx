@@ -109,7 +109,7 @@ function FilterMenu({ name, label, options, sorts, close }: FilterProps & { clos
       {shown.map(({ value, label, count }) => (
         <label class="menu-item" key={value}>
           <input type="checkbox" checked={selected.includes(value)} onChange={() => toggle(value)} />
-          <span class="truncate">{label}</span>
+          <span class="menu-label">{label}</span>
           {count !== undefined && <span class="menu-end"> {count.toLocaleString('en')}</span>}
         </label>
       ))}

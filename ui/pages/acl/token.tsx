@@ -155,7 +155,8 @@ function TokenActions({ datacenter, token, isOwn, access, onRotate }: ActionsPro
   const isRenewable = !token.AuthMethod && !token.SuccessorID
   const name = tokenName(token)
   const clone = async () => {
-    if (!(await confirm({ title: texts.cloneQuestion(name), action: texts.clone }))) return
+    const reach = token.Local ? 'datacenter' : 'replicated'
+    if (!(await confirm({ title: texts.cloneQuestion(name), action: texts.clone, reach }))) return
     try {
       const { AccessorID } = await agentOf(datacenter).acl.tokens.clone(token.AccessorID, {
         Description: texts.cloneOf(name),

@@ -1,9 +1,12 @@
 /** The roles, binding rules and tokens that refer to a policy or role. */
 import { useMemo } from 'preact/hooks'
 import type { AclBindingRule, AclRole, AclTokenListed } from '../../../src/api/index.ts'
+import { agentOf } from '../../agent.ts'
 import { type Affected, Card, LiveValue, RowName, Table } from '../../components/kit/index.ts'
+import { useRequest } from '../../components/use-request.ts'
 import { type Live, useLive } from '../../live.ts'
 import { aclRead, linksTo } from './links.ts'
+import { covers, policiesWith } from './role-rules.ts'
 import { useTexts } from './texts.ts'
 import { useUserTexts } from './user-texts.ts'
 import { type Grant, grants, roleUsers, ruleUsers, tokenUsers } from './users.ts'
@@ -39,8 +42,16 @@ function useUsers({ datacenter, of, object: { ID, Name } }: UsedByProps): Live<A
 
 export function UsedBy(props: UsedByProps) {
   const texts = useTexts()
-  const { unused } = useUserTexts()
-  const users = useUsers(props)
+  const { unused, policiesUnread } = useUserTexts()
+  const { datacenter, of, object } = props
+  const linking = useUsers(props)
+  // This takes a request for each policy, so it is not kept up to date.
+  const policies = useRequest(of === 'role' ? `${datacenter}/${object.Name}` : undefined, (signal) =>
+    policiesWith(datacenter, agentOf(datacenter), { signal }, (rule) => covers(rule, object.Name)),
+  )
+  const isUnread = policies.failure !== undefined || policies.value?.isCut === true
+  const isReady = of !== 'role' || isUnread || policies.value !== undefined
+  const users = { ...linking, value: isReady ? linking.value?.concat(policies.value?.users ?? []) : undefined }
   const columns = [
     { id: 'Name', header: texts.name, cell: ({ name, href }: Affected) => <RowName href={href}>{name}</RowName> },
     { id: 'Type', header: texts.type, cell: ({ kind }: Affected) => kind },
@@ -54,11 +65,12 @@ export function UsedBy(props: UsedByProps) {
               label={texts.usedBy}
               {...{ rows, columns }}
               keyOf={({ href }) => href!}
-              empty={<p class="quiet">{unused(props.datacenter)}</p>}
+              empty={isUnread ? <span /> : <p class="quiet">{unused(datacenter)}</p>}
             />
           )}
         </LiveValue>
       </Card>
+      {isUnread && users.value && <p class="quiet small">{policiesUnread}</p>}
     </div>
   )
 }

@@ -1,11 +1,20 @@
 /** What refers to an ACL object, and the confirmations of its deletion and its rename, which list that. */
-import type { AclBindingRule, AclRole, AclToken, AclTokenListed } from '../../../src/api/index.ts'
-import { type Affected, type Confirmation, confirm, type Lookup, useCommonTexts } from '../../components/kit/index.ts'
+import type { AclAuthMethod, AclBindingRule, AclRole, AclToken, AclTokenListed } from '../../../src/api/index.ts'
+import type { NamedRule } from '../../../src/model/acl/rule-words.ts'
+import {
+  type Affected,
+  type Confirmation,
+  confirm,
+  type Lookup,
+  unread,
+  useCommonTexts,
+} from '../../components/kit/index.ts'
 import { primaryOf } from '../../primary.ts'
 import { queriesWith } from '../lookups.ts'
 import { mayBind } from './binds.ts'
 import { HIDDEN } from './documents.ts'
 import { aclLink, linksTo, tokenName } from './links.ts'
+import { covers, policiesWith } from './role-rules.ts'
 import type { Kind } from './store.ts'
 import { useTexts } from './texts.ts'
 import { useUserTexts } from './user-texts.ts'
@@ -13,7 +22,9 @@ import { useUserTexts } from './user-texts.ts'
 export type Grant = 'policy' | 'role'
 
 /** The fields that identify an ACL object of any kind. */
-export type Identity = Partial<Pick<AclRole, 'ID' | 'Name'> & Pick<AclToken, 'SecretID' | 'Local'>>
+export type Identity = Partial<
+  Pick<AclRole, 'ID' | 'Name'> & Pick<AclToken, 'SecretID' | 'Local'> & Pick<AclAuthMethod, 'TokenLocality'>
+>
 
 export function roleUsers(datacenter: string, roles: readonly AclRole[]): Affected[] {
   const kind = useTexts.current().bindTypes.role
@@ -62,6 +73,15 @@ function rulesWith(datacenter: string, refers: (rule: AclBindingRule) => boolean
   }
 }
 
+function roleRulesWith(datacenter: string, refers: (rule: NamedRule) => boolean): Lookup {
+  const what = useUserTexts.current().policies
+  const find: Lookup['find'] = async (consul, options) => {
+    const { users, isCut } = await policiesWith(datacenter, consul, options, refers)
+    return isCut ? [...users, unread(what, datacenter)] : users
+  }
+  return { what, datacenter, find }
+}
+
 /** Policies and roles are replicated, but each datacenter has its own binding rules and local tokens. */
 function everywhere(datacenter: string, lookupsIn: (where: string) => Lookup[]): Lookup[] {
   const what = useUserTexts.current().acls
@@ -89,14 +109,15 @@ function usersOfGrant(datacenter: string, of: Grant, { ID, Name = '' }: Identity
   const find: Lookup['find'] = async ({ acl }, options) => {
     const having = of === 'policy' ? (await acl.roles.list({ ...options, policy: ID })).value : []
     const lookupsIn = (where: string) => [rulesWith(where, grants(of, Name, having)), tokensIn(where, having)]
-    return [...roleUsers(datacenter, having), ...everywhere(datacenter, lookupsIn)]
+    const policies = of === 'role' ? [roleRulesWith(datacenter, (rule) => covers(rule, Name))] : []
+    return [...roleUsers(datacenter, having), ...policies, ...everywhere(datacenter, lookupsIn)]
   }
   return { what, datacenter, find }
 }
 
 /** Where the deletion of an object takes effect, and on what. */
 export function effectOf(datacenter: string, kind: Kind, object: Identity): Pick<Confirmation, 'reach' | 'affects'> {
-  const { Name, SecretID, Local } = object
+  const { Name, SecretID, Local, TokenLocality } = object
   if (kind === 'binding-rules') return {}
   if (kind === 'tokens') {
     // A team sees neither secret, and the placeholders would match.
@@ -108,21 +129,25 @@ export function effectOf(datacenter: string, kind: Kind, object: Identity): Pick
   const find: Lookup['find'] = async ({ acl }, options) =>
     (await acl.tokens.list({ ...options, authMethod: Name })).value.map((token) => tokenUser(datacenter, token))
   const tokens = { what: useUserTexts.current().acls, datacenter, find }
-  return { affects: [rulesWith(datacenter, ({ AuthMethod }) => AuthMethod === Name), tokens] }
+  // The method is local, but its tokens are deleted with it.
+  const reach = TokenLocality === 'global' ? 'replicated' : 'datacenter'
+  return { reach, affects: [rulesWith(datacenter, ({ AuthMethod }) => AuthMethod === Name), tokens] }
 }
 
-/** Tokens and roles link by ID, so only binding rules stop or start granting what is renamed. */
+/** Tokens and roles link by ID, so a rename affects only binding rules and the role rules of policies. */
 export async function confirmRename(datacenter: string, of: Grant, from: string | undefined, to: string) {
-  if (from === undefined || from.toLowerCase() === to.toLowerCase()) return true
+  if (from === undefined || from === to) return true
+  const { renameHelp, roleRulesHelp } = useUserTexts.current()
+  const policies = of === 'role' ? [roleRulesWith(datacenter, (rule) => covers(rule, from) !== covers(rule, to))] : []
   const common = useCommonTexts.current()
   const changes = (rule: AclBindingRule) => mayBind(rule, of, from) !== mayBind(rule, of, to)
   return confirm({
     title: common.renameQuestion(from, to),
-    body: useUserTexts.current().renameHelp,
+    body: of === 'role' ? `${renameHelp} ${roleRulesHelp}` : renameHelp,
     action: common.rename,
     danger: true,
     reach: 'replicated',
-    affects: everywhere(datacenter, (where) => [rulesWith(where, changes)]),
+    affects: [...policies, ...everywhere(datacenter, (where) => [rulesWith(where, changes)])],
     onlyIfAffected: true,
   })
 }

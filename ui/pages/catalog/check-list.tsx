@@ -1,6 +1,5 @@
 /** Health checks with their definition and latest output, the failing ones first. */
 import { HeartPulse } from 'lucide-preact'
-import { useState } from 'preact/hooks'
 import type { HealthCheck, Monitor } from '../../../src/api/index.ts'
 import type { Failures } from '../../../src/api/overview/failures.ts'
 import { conditionOf, HEALTHS, healthOfCheck } from '../../../src/api/overview/health.ts'
@@ -18,6 +17,7 @@ import {
   Toolbar,
   useCommonTexts,
   useFacets,
+  useLimit,
   useQuery,
 } from '../../components/kit/index.ts'
 import { CHECK_SEARCH, typeOfCheck } from './filters.ts'
@@ -64,7 +64,7 @@ export function CheckList({ datacenter, checks, failures }: CheckListProps) {
   const [orderId = '', direction] = useQuery('sort').split(':')
   const { rows, counts } = useFacets(checks, useSearch(CHECK_SEARCH), FACETS)
   const orders = useOrders('Name')
-  const [limit, setLimit] = useState(PAGE_SIZE)
+  const [limit, setLimit] = useLimit(PAGE_SIZE)
   if (checks.length === 0) {
     return (
       <Empty icon={HeartPulse} title={texts.noChecks}>

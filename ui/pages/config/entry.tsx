@@ -11,7 +11,7 @@ import { linkTo, navigate } from '../../router.ts'
 import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
 import { syntaxError } from '../../values.ts'
-import { usersOfEntry } from '../lookups.ts'
+import { lostWithEntry, usersOfEntry } from '../lookups.ts'
 import { isSameEntry, targetOf, textOf } from './document.ts'
 import { type EntryId, isKind, KINDS, writeAccess } from './kinds.ts'
 import { PrimaryNotice, primaryConfig, useMayWrite } from './primary.tsx'
@@ -50,7 +50,8 @@ export function Entry({ datacenter, id }: EntryProps) {
   })
   const target = draft.value === undefined ? id : targetOf(draft.value)
   const isThis = typeof target !== 'string' && isSameEntry(target, id)
-  const effect = { reach: 'replicated', affects: usersOfEntry(datacenter, id) } as const
+  const affects = [...lostWithEntry(datacenter, draft.latest ?? draft.base), ...usersOfEntry(datacenter, id)]
+  const effect = { reach: 'replicated', affects } as const
   // The servers find the entry whatever the case of its name, but apply it only to the service of exactly that name.
   const confirmSpelling = () => {
     const stored = draft.base?.Name

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ConfigEntry } from '../../../src/api/index.ts'
 import { mayBind } from '../acl/binds.ts'
-import { REFERRERS, refersTo, servedBy } from './references.ts'
+import { contentsOf, REFERRERS, refersTo, servedBy } from './references.ts'
 
 const JWT = { Providers: [{ Name: 'x' }] }
 const Parents = [{ Name: 'x' }]
@@ -37,6 +37,20 @@ test('each reference is found, in a kind that is read for it', () => {
       servedBy({ kind, name }).some((each) => REFERRERS[each.kind]!.includes(entry.Kind) && refersTo(entry, each))
     assert.deepEqual([isFound('x'), isFound('y')], [true, false], `${kind} in ${Kind}`)
   }
+})
+
+test('an entry lists what is lost with it', () => {
+  const lost = (Kind: string, fields: object) =>
+    contentsOf({ Kind, Name: 'db', ...fields } as ConfigEntry).map(({ name }) => name)
+  const Services = [{ Name: 'a' }]
+  const Sources = [
+    { Name: 'web', Action: 'deny' },
+    { Name: 'api', Peer: 'west', Permissions: [{}] },
+  ]
+  assert.deepEqual(lost('service-intentions', { Sources }), ['web → db (deny)', 'west/api → db (HTTP)'])
+  assert.deepEqual(lost('terminating-gateway', { Services }), ['a'])
+  assert.deepEqual(lost('ingress-gateway', { Listeners: [{ Services }, { Services }, {}] }), ['a'])
+  assert.deepEqual(lost('exported-services', {}), [])
 })
 
 test('a binding rule may grant each name that its variables allow', () => {

@@ -42,6 +42,28 @@ export function refersTo(entry: ConfigEntry, wanted: Reference): boolean {
   )
 }
 
+/** What an entry sets up for other services, and so what is lost with it. */
+export function contentsOf(json: ConfigEntry): { kind: 'intention' | 'linked' | 'exported'; name: string }[] {
+  const entry = json as unknown as KnownEntry
+  const named = (kind: 'linked' | 'exported', services: readonly { Name: string }[] | null) =>
+    [...new Set(services?.map(({ Name }) => Name))].map((name) => ({ kind, name }))
+  switch (entry.Kind) {
+    case 'service-intentions':
+      return (entry.Sources ?? []).map(({ Name, Peer, Action }) => ({
+        kind: 'intention',
+        name: `${Peer ? `${Peer}/` : ''}${Name} → ${entry.Name} (${Action || 'HTTP'})`,
+      }))
+    case 'terminating-gateway':
+      return named('linked', entry.Services)
+    case 'ingress-gateway':
+      return named('linked', entry.Listeners?.flatMap(({ Services }) => Services ?? []) ?? [])
+    case 'exported-services':
+      return named('exported', entry.Services)
+    default:
+      return []
+  }
+}
+
 const to = (kind: string, name: string | undefined): Reference[] => (name ? [{ kind, name }] : [])
 const each = <T>(items: readonly T[] | null | undefined, of: (item: T) => Reference[]) => (items ?? []).flatMap(of)
 const providersOf = (jwt: JwtRequirement | null) => each(jwt?.Providers, ({ Name }) => to('jwt-provider', Name))

@@ -57,9 +57,11 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
     setBusy(false)
   }
   // The keys that one write has deleted share its index. The newest deletion comes first.
-  const deletions = useMemo(() => Map.groupBy(rows, ({ ModifyIndex }) => ModifyIndex), [rows])
+  const deletions = useMemo(() => Map.groupBy(all, ({ ModifyIndex }) => ModifyIndex), [all])
   const [latest = NONE] = deletions.values()
-  const restoreTogether = (keys: readonly KVVersion[]) => run(() => restoreDeletion(datacenter, keys))
+  // A full list may end within its oldest deletion.
+  const isCut = (keys: readonly KVVersion[]) => all.length === DELETED_KEYS_MAX && keys.at(-1) === all.at(-1)
+  const restoreTogether = (keys: readonly KVVersion[]) => run(() => restoreDeletion(datacenter, keys, isCut(keys)))
   if (state.value?.kind === 'unsupported') return <HistoryUnsupported reason={state.value.reason} />
   if (state.value === undefined && state.failure === undefined) return <LiveValue live={state}>{() => null}</LiveValue>
   const off = state.value?.kind === 'off' && (
@@ -111,7 +113,7 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
             <SearchBox placeholder={common.name} />
             {mayWrite && latest.length > 1 && (
               <Button icon={ArchiveRestore} busy={busy} onClick={() => restoreTogether(latest)}>
-                {texts.restoreLatest(latest.length)}
+                {(isCut(latest) ? texts.restoreOfLatest : texts.restoreLatest)(latest.length)}
               </Button>
             )}
           </Toolbar>
@@ -150,11 +152,12 @@ export function DeletedKeys({ datacenter, name, mayWrite }: KvProps & { mayWrite
 }
 
 /** @param keys those of one deletion */
-async function restoreDeletion(datacenter: string, keys: readonly KVVersion[]): Promise<void> {
+async function restoreDeletion(datacenter: string, keys: readonly KVVersion[], isCut: boolean): Promise<void> {
   const texts = useHistoryTexts.current()
   const { Time } = keys[0]!
   const body = (
     <>
+      {isCut && <Notice tone="warning">{texts.restoresPart}</Notice>}
       <p>{texts.restoreAllHelp}</p>
       {Time && (
         <p>

@@ -44,6 +44,9 @@ export const useHistoryTexts = defineTexts({
     onlyLatest: (count: number) => `Only the latest ${number(count)} are listed. Rolling back restores all at once.`,
     restoreKey: (key: string) => `Restore ${key}`,
     restoreLatest: (count: number) => `Restore the latest deletion (${keys(count)})`,
+    restoreOfLatest: (count: number) => `Restore ${keys(count)} of the latest deletion`,
+    restoresPart:
+      'This deletion may have more keys than the list shows. Only these are restored now; the others are listed afterwards.',
     restoreWith: (key: string, count: number) => `Restore the ${keys(count)} of the deletion of ${key}`,
     deletedAt: 'Deleted:',
     restoreAllQuestion: (count: number) => `Restore ${keys(count)}?`,
@@ -114,6 +117,8 @@ export const useHistoryTexts = defineTexts({
     onlyLatest: (count) => `仅列出最近的 ${number(count)} 个。回滚可以一次恢复全部。`,
     restoreKey: (key) => `恢复 ${key}`,
     restoreLatest: (count) => `恢复最近一次删除（${number(count)} 个键）`,
+    restoreOfLatest: (count) => `恢复最近一次删除中的 ${number(count)} 个键`,
+    restoresPart: '此次删除的键可能多于列表所示。现在只恢复这些键，其余的键随后会列出。',
     restoreWith: (key, count) => `恢复删除 ${key} 时一并删除的 ${number(count)} 个键`,
     deletedAt: '删除时间：',
     restoreAllQuestion: (count) => `要恢复 ${number(count)} 个键吗？`,

@@ -23,18 +23,19 @@ interface Searched {
 /** @returns undefined without a search text */
 export function useSearch(datacenter: string, folder: string, wanted: string) {
   // The signal belongs to one search with one token.
-  const last = useRef<{ signal: AbortSignal; index: number; all: Searched[] }>(undefined)
+  const last = useRef<{ signal: AbortSignal; version: string; all: Searched[] }>(undefined)
   const request = usePolled(wanted === '' ? undefined : `${datacenter}/${folder}`, async (signal) => {
     const { kv } = kvAgent(datacenter)
-    // The index of a listing covers all keys below the folder.
-    const { index } = (await kv.keys(folder, { separator: '/', signal })).meta
-    if (last.current?.signal === signal && last.current.index === index) return last.current.all
+    // The index of a listing covers all keys below the folder, but Consul's may stay when a prefix of it is deleted.
+    const { value, meta } = await kv.keys(folder, { separator: '/', signal })
+    const version = `${meta.index} ${value.length}`
+    if (last.current?.signal === signal && last.current.version === version) return last.current.all
     const all: Searched[] = []
     for await (const { Key, Value } of kv.scan(folder, { signal })) {
       const { text, binary } = toDisplayValue(Value)
       all.push({ key: Key, text: binary ? '' : text, isEmpty: Value.length === 0 })
     }
-    last.current = { signal, index, all }
+    last.current = { signal, version, all }
     return all
   })
   const pattern = useMemo(() => new RegExp(wanted.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&'), 'i'), [wanted])

@@ -1,4 +1,4 @@
-/** The settings of an API gateway and its routes that its tab (listeners.tsx) only names. */
+/** The settings of a gateway and its routes that its tab only names. */
 import { unshown } from '../../unshown.ts'
 
 const HEAD = ['Kind', 'Name', 'Status']
@@ -17,4 +17,12 @@ export const unshownOfRoute = (route: object | undefined): string[] =>
     'Rules.Matches',
     'Rules.Services.Name',
     'Rules.Services.Weight',
+  ])
+
+/** For the table of an ingress or terminating gateway's services (gateway-services.tsx). */
+export const unshownOfLinked = (gateway: object | undefined): string[] =>
+  unshown(gateway, [
+    ...HEAD,
+    ...['Port', 'Protocol', 'Services.Name', 'Services.Hosts'].map((name) => `Listeners.${name}`),
+    ...['Name', 'CAFile', 'CertFile', 'KeyFile', 'SNI'].map((name) => `Services.${name}`),
   ])

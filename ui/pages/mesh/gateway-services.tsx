@@ -11,6 +11,7 @@ import {
   Empty,
   Filter,
   LiveValue,
+  MoreFields,
   NoMatch,
   RowName,
   SearchBox,
@@ -27,6 +28,7 @@ import { linkTo } from '../../router.ts'
 import { AvailabilityStatus } from '../catalog/availability-status.tsx'
 import { serviceLink } from '../catalog/links.ts'
 import { availabilityOrStarting } from '../catalog/starting.ts'
+import { unshownOfLinked } from './gateway-fields.ts'
 import { Listeners } from './listeners.tsx'
 import type { ServiceTabProps } from './service-tabs.ts'
 import { useTexts } from './texts.ts'
@@ -44,6 +46,7 @@ function Linked({ route: { datacenter }, name, kind }: ServiceTabProps) {
   const suffix = `${encodeURIComponent(name)}?dc=${encodeURIComponent(datacenter)}`
   const live = useLive<UiService[]>(`/v1/internal/ui/gateway-services-nodes/${suffix}&instance-health`)
   const { value: mappings } = useLive<GatewayServiceRow[] | null>(`/v1/catalog/gateway-services/${suffix}`)
+  const { value: config } = useLive<object>(`/v1/config/${kind}/${suffix}`)
   const mappingOf = useMemo(() => new Map(mappings?.map((each) => [each.Service.Name, each])), [mappings])
   const search = useQuery('filter').trim().toLowerCase()
   const states = useQueryList('instance')
@@ -143,6 +146,7 @@ function Linked({ route: { datacenter }, name, kind }: ServiceTabProps) {
               wrap
               empty={<NoMatch />}
             />
+            <MoreFields names={unshownOfLinked(config)} />
             {live.filtered && <p class="quiet small">{common.filtered}</p>}
           </>
         )

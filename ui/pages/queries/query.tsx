@@ -82,12 +82,12 @@ export function QueryPage({ datacenter, id }: { datacenter: string; id: string |
   // A query without a name is protected only by its ID.
   const mayWrite = usePermission(datacenter, 'query', 'write', query?.Name) || !hasName
   const title = id === undefined ? texts.newQuery : query?.Name || id
-  const affects = usersOfQuery(datacenter, title)
+  const affects = query ? usersOfQuery(datacenter, query) : undefined
   const confirmRename = (text: string) => {
     const name = String((JSON.parse(text) as PreparedQuery).Name ?? '')
-    if (!query?.Name || query.Name.toLowerCase() === name.toLowerCase()) return true
-    const question = { title: common.renameQuestion(query.Name, name || '""'), body: texts.renameHelp, affects }
-    return confirm({ ...question, action: common.rename, danger: true })
+    if (!query || !hasName || (query.Name ?? '').toLowerCase() === name.toLowerCase()) return true
+    const question = { title: common.renameQuestion(query.Name || '""', name || '""'), body: texts.renameHelp }
+    return confirm({ ...question, affects: usersOfQuery(datacenter, query, name), action: common.rename, danger: true })
   }
   return (
     <>
