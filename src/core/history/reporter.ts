@@ -46,7 +46,7 @@ export class Reporter {
     for (const event of events) {
       if (slice.full(UNITS_PER_EVENT + event.Services.length + event.Instances.length)) yield
       if (event.PeerName !== '' || (isTagChange(event) && !this.#wantsTags)) continue
-      // The notice of the check's registration reports this failure.
+      // The check has been critical since its registration, which has its own notice.
       if (isFirstFailure(event)) continue
       this.#track(event)
       this.#debouncer.add(event, now - Math.max(0, date - event.Time))

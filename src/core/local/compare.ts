@@ -82,7 +82,7 @@ export function compareChecks({ log }: LocalContext, state: LocalState, checks: 
       continue
     }
     if (!sameCheck(entry.check, theirs, !checks.isDeferred(id))) state.dirty.checks.add(id)
-    else if (!runsDifferently(entry.check, theirs)) state.dirty.checks.delete(id)
+    else if (!runsDifferently(entry.check, theirs) && !entry.hasUnsentFailure) state.dirty.checks.delete(id)
   }
 }
 

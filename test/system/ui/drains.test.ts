@@ -56,8 +56,34 @@ suite('drains', { skip, timeout: 300_000 }, () => {
     ])
   })
 
+  test("the drain of a stopped agent's node is listed and can be stopped", async () => {
+    await register('stopped', 'db')
+    await ui.must('POST', '/v1/drains', { Node: 'stopped', Reason: 'new kernel', Force: true })
+    await ui.must('PUT', '/v1/catalog/deregister', { Node: 'stopped' })
+    for (const path of ['nodes/stopped', 'services/db/instances/stopped/db', 'overview']) {
+      await visit(page, ui.url(path))
+      await page
+        .getByRole('status')
+        .filter({ hasText: /node stopped is drained.*not in the catalog.*new kernel/ })
+        .waitFor()
+    }
+    await page
+      .getByRole('listitem')
+      .filter({ hasText: /Deregistered.*stopped/ })
+      .waitFor()
+    assert.equal(await page.getByText('Maintenance ended').count(), 0)
+
+    const { SecretID } = await ui.token('node "stopped" { policy = "write" }')
+    const narrow = await open(ui.url('overview'), ui.loggedIn(SecretID))
+    await button(narrow, 'Stop drain').click()
+    await answer(narrow, 'Stop drain')
+    await button(page, 'Stop drain').waitFor({ state: 'detached' })
+    await narrow.context().close()
+  })
+
   test("another token's drain is not renewed, one's own is extended, and a number is no author", async () => {
     const { SecretID } = await ui.token('service "web" { policy = "write" } node_prefix "" { policy = "read" }')
+    await visit(page, ui.url('services/web/instances/n1/web'))
     const narrow = await open(page.url(), ui.loggedIn(SecretID))
     async function drain(reason: string, author: string, ends: string, others: number): Promise<void> {
       await button(narrow, 'Drain').click()
@@ -96,31 +122,6 @@ suite('drains', { skip, timeout: 300_000 }, () => {
     await aborted
     await page.unrouteAll()
     assert.deepEqual(await drains(), [])
-  })
-
-  test("the drain of a stopped agent's node is listed and can be stopped", async () => {
-    await register('stopped', 'db')
-    await ui.must('POST', '/v1/drains', { Node: 'stopped', Reason: 'new kernel', Force: true })
-    await ui.must('PUT', '/v1/catalog/deregister', { Node: 'stopped' })
-    for (const path of ['nodes/stopped', 'services/db/instances/stopped/db', 'overview']) {
-      await visit(page, ui.url(path))
-      await page
-        .getByRole('status')
-        .filter({ hasText: /node stopped is drained.*not in the catalog.*new kernel/ })
-        .waitFor()
-    }
-    await page
-      .getByRole('listitem')
-      .filter({ hasText: /Deregistered.*stopped/ })
-      .waitFor()
-    assert.equal(await page.getByText('Maintenance ended').count(), 0)
-
-    const { SecretID } = await ui.token('node "stopped" { policy = "write" }')
-    const narrow = await open(ui.url('overview'), ui.loggedIn(SecretID))
-    await button(narrow, 'Stop drain').click()
-    await answer(narrow, 'Stop drain')
-    await button(page, 'Stop drain').waitFor({ state: 'detached' })
-    await narrow.context().close()
   })
 
   test('the Chinese dialogs have no English', async () => {

@@ -98,6 +98,19 @@ function tagsOnlyOf(row: ServiceRow, other: ServiceRow): string[] {
   return [...new Set(row.Service.Tags)].filter((tag) => !others.has(tag))
 }
 
+/** The checks that lacked a result before the commit, as they were then and are after it. It may write one twice. */
+function changedWithoutResult(changes: readonly Change[]): [HealthCheck, HealthCheck][] {
+  const net = new Map<string, (HealthCheck | undefined)[]>()
+  for (const { table, key, before, after } of changes) {
+    if (KINDS[table] !== 'check') continue
+    const id = `${table}\0${key}`
+    net.set(id, [(net.get(id) ?? [before])[0], after] as (HealthCheck | undefined)[])
+  }
+  return [...net.values()].flatMap(([before, after]) =>
+    before && after && lacksResult(before) ? [[before, after]] : [],
+  )
+}
+
 /** What a commit deletes, which is needed to explain each of its removals. */
 class Removed {
   readonly nodes = new Map<string, { name: string; services: Set<string> }>()
@@ -150,8 +163,7 @@ class Derivation {
     for (const { table, before, after } of changes)
       if (KINDS[table] === 'service' && before && after) this.#retag(before as ServiceRow, after as ServiceRow)
     // Likewise for a server of 0.7.0.
-    for (const { table, before, after } of changes)
-      if (KINDS[table] === 'check' && before && after) this.#firstResult(before as HealthCheck, after as HealthCheck)
+    for (const [before, after] of changedWithoutResult(changes)) this.#firstResult(before, after)
     return this.#events
   }
 
@@ -214,7 +226,7 @@ class Derivation {
   /** A check is critical before it has run, so its first failure shows as an output, or as a write of the same row. */
   #firstResult(before: HealthCheck, after: HealthCheck): void {
     const isSame = before.ServiceName === after.ServiceName && before.ServiceID === after.ServiceID
-    if (!isSame || !lacksResult(before) || after.Status !== 'critical' || isMaintenanceId(after.CheckID)) return
+    if (!isSame || after.Status !== 'critical' || isMaintenanceId(after.CheckID)) return
     if (after.Output !== '' || deepEqual({ ...before, ModifyIndex: after.ModifyIndex }, after))
       this.#transition(before, after)
   }
