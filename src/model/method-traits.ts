@@ -329,7 +329,7 @@ const HANDLERS = {
   'AutoEncrypt.Sign': { ...SINGLE_ATTEMPT, size: 'small' },
   'Callers.Confirm': { ...LOCAL_READ, rate: 'exempt', size: 'small' },
   'Callers.List': { ...LOCAL_READ, retry: 'repeatable', actsForAll: true },
-  'Callers.Merge': { ...LOCAL_READ, rate: 'exempt' },
+  'Callers.Merge': { ...LOCAL_READ, rate: 'exempt', size: 'small' },
   'Callers.NotSeen': { ...LOCAL_READ, retry: 'repeatable', actsForAll: true },
   // No request causes a report, so it must not use up their rate.
   'Callers.Report': { ...LOCAL_READ, rate: 'exempt' },

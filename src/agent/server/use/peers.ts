@@ -9,6 +9,7 @@ import { messageOf } from '../../../base/message-of.ts'
 import { uuid } from '../../../base/random.ts'
 import type { Millis } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
+import { messagesOf } from '../../../core/use/messages.ts'
 import type { UseRecord } from '../../../core/use/record.ts'
 import type { Host } from '../../../host/host.ts'
 import type { UseMergeRequest, UsePage } from '../../../model/cluster/use.ts'
@@ -116,7 +117,7 @@ export class UsePeers {
     async function sendChanges(): Promise<boolean> {
       const { seq } = record
       const pages = await host.scheduler.run(record.changes(peer.sentSeq, peer.isCurrent), undefined, 'background')
-      for (const page of pages) if (!(await isAccepted(page))) return false
+      for (const message of pages.values().flatMap(messagesOf)) if (!(await isAccepted(message))) return false
       Object.assign(peer, { sentSeq: seq, isCurrent: true })
       return true
     }
