@@ -64,14 +64,12 @@ export class UseReporter {
   #unsettled: { taken: TakenUses; keeper: string; at: Instant }[] = []
 
   constructor(deps: ReporterDeps, node: ReportingNode) {
-    const { host, uses, carryOver } = deps
+    const { uses, carryOver } = deps
     this.#deps = deps
     this.#node = node
     uses.isValid = (secret) => isKnownToken(node.resolveToken, secret)
     // Not within the request that has filled the table.
-    uses.onCrowded = () => {
-      if (!this.#isStopped) this.#schedule(Math.max(0, this.#earlyPaidAt - host.now()), true)
-    }
+    uses.onCrowded = () => this.#scheduleEarly()
     const carried = carryOver.keep('pending-uses', () => uses.pending.take())
     if (carried !== undefined) uses.pending.merge(carried)
     this.#cancel = () => {}
@@ -102,6 +100,10 @@ export class UseReporter {
 
   #payForEarly(): void {
     this.#earlyPaidAt = Math.max(this.#earlyPaidAt, this.#deps.host.now()) + this.#node.destination.earlyMs
+  }
+
+  #scheduleEarly(): void {
+    if (!this.#isStopped) this.#schedule(Math.max(0, this.#earlyPaidAt - this.#deps.host.now()), true)
   }
 
   #schedule(delayMs: Millis, isEarly = false): void {
@@ -152,11 +154,13 @@ export class UseReporter {
     }
   }
 
-  /** What another process has taken goes into the next report again. */
+  /** What another process has taken is reported again. */
   #keepUntilSettled(taken: TakenUses, keeper: string): void {
     const { host, uses } = this.#deps
     const now = host.now()
-    for (const earlier of this.#unsettled) if (earlier.keeper !== keeper) uses.pending.merge(earlier.taken)
+    const doubtful = this.#unsettled.filter((earlier) => earlier.keeper !== keeper)
+    for (const earlier of doubtful) uses.pending.merge(earlier.taken)
+    if (doubtful.length > 0) this.#scheduleEarly()
     const kept = this.#unsettled.filter((earlier) => earlier.keeper === keeper && now - earlier.at < UNSETTLED_MS)
     this.#unsettled = (taken.rows.length > 0 ? [...kept, { taken, keeper, at: now }] : kept).slice(-UNSETTLED_MAX)
   }
