@@ -228,6 +228,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/network/slow-clients.test.ts',
   'test/system/regexps/linear-time.test.ts',
   'test/system/network/resolver.test.ts',
+  'test/system/cluster/use-memory.test.ts',
   'test/system/resources/cost.test.ts',
   'test/system/resources/datacenter.test.ts',
   'test/system/resources/descriptor-exhaustion.test.ts',

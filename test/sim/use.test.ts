@@ -140,6 +140,17 @@ test('reading needs write, or the right to read the token, and shows nothing tha
     assert.deepEqual(brief(await site.callers('key=pay/', ofOwner), 'Kind', 'Name'), ['prefix (hidden)'])
     const ofToken = await site.callers(`accessor=${app.AccessorID}`, { token: auditor.SecretID })
     assert.deepEqual([...new Set(brief(ofToken, 'Name'))], ['', '(hidden)', 'default', 'web'])
+    const { ID: Session } = await site.json<{ ID: string }>('PUT /v1/session/create', {})
+    await site.json('POST /v1/query', { Session, Token: owner.SecretID, Service: { Service: 'web' } })
+    const idsOfQueries = async (token: string) =>
+      (await site.callers(`accessor=${owner.AccessorID}`, { token })).Callers.flatMap((each) =>
+        each.Kind === 'query' ? each.ID.length : [],
+      )
+    assert.deepEqual(
+      [await idsOfQueries(auditor.SecretID), await idsOfQueries(ROOT)],
+      [[0], [36]],
+      'the ID is a secret',
+    )
     const all = JSON.stringify(await site.callers(`accessor=${app.AccessorID}`))
     assert.ok(all.includes('"x/') && all.includes('"y/') && !all.includes(app.SecretID) && !all.includes(ROOT), all)
     assert.match(await site.as(owner, 'GET /v1/acl/tokens/not-seen?for=1s'), /^403 /)
@@ -346,5 +357,37 @@ test('a global token is a candidate only when every datacenter has reported', ()
       Gaps.map(({ Kind, Datacenter }) => [Kind, Datacenter]),
       [['datacenter', 'dc2']],
     )
+  })
+})
+
+test("a team's administrator gets only the team's tokens, and no node that the team may not read", () => {
+  const site = new Site()
+  return runIn(site, async () => {
+    const issue = (Name: string) => site.json<AclToken>('PUT /v1/acl/token', { Roles: [{ Name }] })
+    for (const Name of ['pay-app', 'shop-app']) await site.json('PUT /v1/acl/role', { Name })
+    const [ours, theirs] = [await issue('pay-app'), await issue('shop-app')]
+    const admin = await site.token('role_prefix "pay-" { policy = "write" }')
+    await site.send('PUT /v1/agent/token/agent', { Token: admin.SecretID })
+    await site.sleep(180_000)
+    const [server] = site.servers
+    const as = { at: server!, token: admin.SecretID }
+    const { Tokens, Gaps } = await site.read<UnseenTokens>('acl/tokens/not-seen?for=2m', as)
+    assert.deepEqual(
+      Tokens.map(({ AccessorID }) => AccessorID),
+      [ours.AccessorID],
+    )
+    assert.deepEqual(
+      Gaps.map(({ Kind, Count, Nodes }) => [Kind, Count, Nodes]),
+      [['silent-agents', 1, []]],
+    )
+
+    // As another datacenter asks.
+    const ask = (...tokens: AclToken[]) => {
+      const Accessors = tokens.map(({ AccessorID }) => AccessorID)
+      return server!.call('Callers.NotSeen', { Token: admin.SecretID, Local: true, ForMs: 120_000, Accessors })
+    }
+    const both = await ask(ours, theirs)
+    assert.deepEqual([both.Tokens.map(({ AccessorID }) => AccessorID), both.Undecided], [[ours.AccessorID], 1])
+    await assert.rejects(ask(theirs), /acl:read/)
   })
 })

@@ -5,7 +5,6 @@ import { STATE_FILES } from '../../agent/config/input/files.ts'
 import { settingAt } from '../../agent/config/input/settings.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { socketPath } from '../../base/net/host-port.ts'
-import { makeDataFolder } from '../../host/disk/disk.ts'
 import { rotatedNames } from '../../host/disk/log-path.ts'
 import { LOG_EXTENSION, logFilePath } from './log-file.ts'
 
@@ -14,6 +13,7 @@ export async function makeOutputFolders(config: RuntimeConfig): Promise<void> {
   // Dev mode stores nothing there, but Consul's creates the directory too.
   const dataDir = String(settingAt(config.settings, 'data_dir') ?? '')
   if (dataDir === '') return
+  const { makeDataFolder } = await import('../../host/disk/disk.ts')
   for (const path of outputPaths(config)) {
     const folder = dirname(path)
     if (contains(dataDir, folder)) await makeDataFolder(folder)
