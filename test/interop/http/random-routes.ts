@@ -212,7 +212,7 @@ const ODD_QUERIES = [
 ]
 
 /** Routes that are not in Consul's route table. */
-const NOT_IN_CONSUL = /^\/debug\/pprof\/|^\/v1\/openapi/
+const NOT_IN_CONSUL = /^\/debug\/pprof\/|^\/v1\/(openapi|acl\/token\/rotate\/)/
 
 /** Proconsul's own parameters of Consul's KV and transaction routes. */
 const OWN_KV_PARAMETERS = /^(history|deleted|before|limit|at|page-size|after|count|expire-after|fencing-token)$/
