@@ -102,7 +102,7 @@ export function permissionFixture(methods?: Partial<MethodTable>) {
   const unset = { AccessorID: '', SecretID: '', Description: '', AuthMethod: '', Type: '', Rules: '', ExpirationTTL: 0 }
   const token = call('ACL.TokenSet', { ACLToken: { ...unset, ExpirationTime: null } as AclToken })
   const start = (order: object) =>
-    call('Drain.Start', drain({ ...order, Force: true }), { allowed: () => true, all: true, accessor: 'caller' })
+    call('Drain.Start', drain({ ...order, Force: true }), { allowed: () => true, all: true, accessor: 'drainer' })
   const Session = call('Session.Apply', { Op: 'create', Session: aSession({ Node: 'alpha', NodeChecks: [] }) })
   const ids = {
     token: token.AccessorID,
