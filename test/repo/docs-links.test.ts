@@ -1,6 +1,6 @@
 /**
  * Checks that every link in the README, the changelog, docs/, examples/ and bench/ points to an existing file and
- * heading.
+ * heading, and that users' pages do not link into the internals.
  */
 import assert from 'node:assert/strict'
 import { existsSync, globSync, readFileSync } from 'node:fs'
@@ -34,11 +34,26 @@ for (const page of pages) {
   })
 }
 
+/** The files to which a page links, relative to the root. */
+const targetsOf = (page: string) =>
+  Array.from(prose(join(ROOT, page)).matchAll(LINK), ([, link]) =>
+    relative(ROOT, resolve(ROOT, dirname(page), link!.split('#')[0]!)),
+  )
+
+test('no guide or reference page links into the internals', () => {
+  const internals = join('docs', 'internals')
+  const links = globSync('docs/{guides,reference}/**/*.md', { cwd: ROOT }).flatMap((page) =>
+    targetsOf(page)
+      .filter((target) => target.startsWith(internals))
+      .map((target) => `${page}: ${target}`),
+  )
+  assert.deepEqual(links, [])
+})
+
 test('every page can be reached from the README', () => {
   const reached = new Set(['README.md'])
   for (const page of reached) {
-    for (const [, link] of prose(join(ROOT, page)).matchAll(LINK)) {
-      const target = relative(ROOT, resolve(ROOT, dirname(page), link!.split('#')[0]!))
+    for (const target of targetsOf(page)) {
       if (pages.includes(target)) reached.add(target)
     }
   }
