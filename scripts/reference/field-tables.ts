@@ -6,6 +6,7 @@ import type { Declared, DeclaredField } from './declared.ts'
 import { anchor, code, type Row, table } from './markdown.ts'
 
 const TITLE = Symbol('title')
+const IS_REPEATED = Symbol('repeated')
 
 /**
  * One line of Markdown by field name; for an object, also the descriptions of its fields. Names match without case and
@@ -15,10 +16,17 @@ const TITLE = Symbol('title')
 export interface Descriptions {
   readonly [field: string]: string | readonly [string, Descriptions | (() => Descriptions)]
   readonly [TITLE]?: string
+  readonly [IS_REPEATED]?: true
 }
 
 /** Gives an object a section of its own, to which fields link instead of repeating its rows. */
 export const section = (title: string, fields: Descriptions): Descriptions => ({ ...fields, [TITLE]: title })
+
+/**
+ * Marks fields that are listed under another name, to which the object's description refers. They are still checked
+ * against the declaration, but get no rows.
+ */
+export const repeated = (fields: Descriptions): Descriptions => ({ ...fields, [IS_REPEATED]: true })
 
 const normalized = (name: string) => name.replaceAll('_', '').toLowerCase()
 
@@ -89,7 +97,8 @@ export class FieldTables {
         return [[code(path), field.type.replace(/objects?/, this.link(field, inner)), description]]
       }
       const below = `${path}${field.type.startsWith('list') ? '[]' : field.type.startsWith('map') ? '.NAME' : ''}.`
-      return [[code(path), field.type, description], ...this.rows(what, below, field.fields(), inner)]
+      const innerRows = this.rows(what, below, field.fields(), inner)
+      return [[code(path), field.type, description], ...(inner[IS_REPEATED] ? [] : innerRows)]
     })
   }
 }

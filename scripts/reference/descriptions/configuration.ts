@@ -1,7 +1,7 @@
 /**
  * Descriptions of the configuration keys that have no declaration of their own: those inside objects, and of watches.
  */
-import type { Descriptions } from '../field-tables.ts'
+import { type Descriptions, repeated } from '../field-tables.ts'
 
 const S3: Descriptions = {
   s3_bucket: 'Name of the bucket. Required.',
@@ -23,7 +23,7 @@ const S3: Descriptions = {
   iam_endpoint: 'Has no effect.',
 }
 
-const AS_ABOVE = Object.fromEntries(Object.keys(S3).map((key) => [key, `As \`aws_storage.${key}\`.`]))
+const DIRECTORY: Descriptions = { path: 'Directory in which the leader stores backups.' }
 
 /** By the name of the declared key. */
 export const BLOCK_KEYS: Readonly<Record<string, Descriptions>> = {
@@ -61,12 +61,12 @@ export const BLOCK_KEYS: Readonly<Record<string, Descriptions>> = {
   },
   'proconsul.snapshot_agent.aws_storage': S3,
   'proconsul.snapshot_agent.backup_destinations': {
-    local_storage: ['Directories.', { path: 'Directory in which the leader stores backups.' }],
-    aws_storage: ['S3 buckets.', AS_ABOVE],
+    local_storage: ['Directories.', DIRECTORY],
+    aws_storage: ['S3 buckets, each with the keys of `proconsul.snapshot_agent.aws_storage`.', repeated(S3)],
     azure_blob_storage: 'Not supported.',
     google_storage: 'Not supported.',
-    local: ['Another name for `local_storage`.', { path: 'As `local_storage.path`.' }],
-    aws_s3: ['Another name for `aws_storage`.', AS_ABOVE],
+    local: ['Another name for `local_storage`.', repeated(DIRECTORY)],
+    aws_s3: ['Another name for `aws_storage`.', repeated(S3)],
     azure_blob: 'Not supported.',
   },
 }
