@@ -23,10 +23,10 @@ import type { WatchAge } from '../../model/watch-age.ts'
 import type { CachedMethod, CachedReply } from '../../serve/backend.ts'
 import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
 import type { FetchLimit } from '../config/runtime.ts'
-import { queryKey } from '../dispatch/live/query-key.ts'
-import { LiveStore, SharedResult } from '../dispatch/live/store.ts'
 import { Watch, type Watcher } from '../dispatch/live/watch.ts'
 import { type CacheMeters, cacheMeters } from '../telemetry/meters.ts'
+import { queryKey } from './table/keys.ts'
+import { LiveStore, SharedResult } from './table/shared-result.ts'
 
 /** Whether a method's entries are refreshed in the background, as opposed to refetched when too old. */
 const REFRESHED: Record<CachedMethod, boolean> = {

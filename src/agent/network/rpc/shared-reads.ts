@@ -11,8 +11,8 @@ import { Cancellation } from '../../../model/cancellation.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { Args, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
+import { ResultCache } from './conditional-reads.ts'
 import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
-import { ResultCache } from './result-cache.ts'
 
 /** Callers share the reply, and must not modify it. */
 export function withSharedReads(pool: Pick<Pool, 'call'>, host: Pick<Host, 'scheduler'>): Pick<Pool, 'call'> {

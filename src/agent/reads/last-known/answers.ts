@@ -10,7 +10,7 @@ import { RETENTIONS } from '../../../core/live/policies.ts'
 import type { Removal, Retained } from '../../../core/live/results.ts'
 import type { Host } from '../../../host/host.ts'
 import { ageOf } from '../../../host/wall-steps.ts'
-import { LiveStore } from '../../dispatch/live/store.ts'
+import { LiveStore } from '../table/shared-result.ts'
 import type { Grant, Granted } from './grants.ts'
 import { instancesOf, mayRead, type Query, type Result, versionOf } from './queries.ts'
 

@@ -8,7 +8,7 @@ import type { KeyRequest } from '../../../model/kv/kv.ts'
 import type { QueryMeta } from '../../../model/query.ts'
 import type { Method, Reply } from '../../../model/rpc.ts'
 import { checkServiceNodesJson } from '../../../wire/json/rows.ts'
-import { plainKey, queryKey } from '../../dispatch/live/query-key.ts'
+import { plainKey, queryKey } from '../table/keys.ts'
 
 export type ViewMethod = 'Health.ServiceNodes' | 'Catalog.ServiceNodes' | 'Catalog.NodeServices' | 'KVS.Get'
 /** The arguments of any of these methods. */

@@ -17,13 +17,13 @@ import { ageOf } from '../../../host/wall-steps.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import { UNKNOWN_AGE } from '../../../model/query.ts'
 import type { ResolvedToken } from '../../acl/resolved-token.ts'
+import type { Writes } from '../table/own-writes.ts'
 import { Account } from './account.ts'
 import { type Candidates, READS_MIN, REPEAT_MS } from './candidates.ts'
 import type { StreamedInstances } from './health-streams.ts'
 import { largeInstances, matchInstances, type Query, type Result, readWeight, sameResult } from './queries.ts'
 import type { Holder } from './source.ts'
 import type { Attachment, Sources } from './sources.ts'
-import type { Writes } from './writes.ts'
 
 /** A view is not served if it may be older than this. */
 export const STALENESS_MS_MAX: Millis = 1_500

@@ -20,7 +20,8 @@ import { type ChangeScope, traitsOf } from '../../../model/method-traits.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../../model/rpc.ts'
 import type { TxnResponse } from '../../../model/txn.ts'
 import type { ResolvedToken, ResolveToken } from '../../acl/resolved-token.ts'
-import { LiveStore } from '../../dispatch/live/store.ts'
+import { Writes } from '../table/own-writes.ts'
+import { LiveStore } from '../table/shared-result.ts'
 import { Candidates } from './candidates.ts'
 import {
   isEmpty,
@@ -34,7 +35,6 @@ import {
 } from './queries.ts'
 import { ReadView, type ReadViewDeps } from './read-view.ts'
 import type { Sources } from './sources.ts'
-import { Writes } from './writes.ts'
 
 /** Maximum estimated size of a view's query, which has arguments that are not part of its key. */
 const QUERY_BYTES_MAX = 8 << 10

@@ -3,8 +3,8 @@ import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
 import { POLICIES } from '../../../core/live/policies.ts'
 import { NODE_LOOP, SLICE_MS, withScheduler } from '../../../host/scheduler.ts'
-import { SharedResult } from './store.ts'
-import { Watch } from './watch.ts'
+import { Watch } from '../../dispatch/live/watch.ts'
+import { SharedResult } from './shared-result.ts'
 
 class Counter extends SharedResult<number> {
   readonly watch = new Watch(this.host, POLICIES.stream, { read: () => new Promise(() => {}), onReply() {} })

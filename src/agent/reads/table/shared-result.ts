@@ -5,7 +5,7 @@ import { Results, type Retained, type Retention } from '../../../core/live/resul
 import type { Cancel, Host } from '../../../host/host.ts'
 import { OUTDATED_INDEX_WAIT_MS } from '../../../model/query.ts'
 import type { CancelSignal } from '../../../model/rpc.ts'
-import type { Watch } from './watch.ts'
+import type { Watch } from '../../dispatch/live/watch.ts'
 
 /** Has one timer for all entries, and none while it is empty. */
 export class LiveStore<E extends Retained> extends Results<E> {

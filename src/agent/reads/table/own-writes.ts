@@ -7,7 +7,7 @@ import { fold } from '../../../base/text/text.ts'
 import type { RegisterRequest } from '../../../model/catalog/catalog.ts'
 import type { ChangeScope } from '../../../model/method-traits.ts'
 import type { Method, Reply } from '../../../model/rpc.ts'
-import type { Query, Result } from './queries.ts'
+import type { Query, Result } from '../views/queries.ts'
 
 /** Beyond this many names, a registration counts as a write of any data, and the list starts over. */
 const SERVICES_MAX = 1_024

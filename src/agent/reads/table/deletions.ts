@@ -8,8 +8,8 @@ import type { Instant } from '../../../base/text/units.ts'
 import type { DeregisterRequest } from '../../../model/catalog/catalog.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { TxnRequest } from '../../../model/txn.ts'
-import type { Answer } from './answers.ts'
-import { isLocal, type Result, without } from './queries.ts'
+import type { Answer } from '../last-known/answers.ts'
+import { isLocal, type Result, without } from '../last-known/queries.ts'
 
 const NEVER = Number.NEGATIVE_INFINITY
 /** Stands for the whole node. No instance has this ID. */
