@@ -18,13 +18,15 @@ import { IdentifiedWrites } from './dispatch/writes/identified-writes.ts'
 import { openPools } from './network/gossip/pools.ts'
 import { withGrpcMethods } from './network/rpc/grpc-calls.ts'
 import { CLIENT_POOL, makePool } from './network/rpc/pool.ts'
-import { withSharedReads } from './network/rpc/shared-reads.ts'
-import { withSharedWatches } from './network/rpc/shared-watches.ts'
+import { withSharedCalls } from './network/rpc/shared-calls.ts'
 import { peersHost } from './network/tls/dial.ts'
 import { type NodeDeps, type RunningNode, runCommon, withPorts } from './node.ts'
 import { clientRestartRole } from './operations/restart/client-role.ts'
 import { openLastKnown } from './reads/last-known/open.ts'
 import { ownInstances } from './reads/own-instances.ts'
+import { makeReads } from './reads/reads.ts'
+import { OwnWrites } from './reads/table/own-writes.ts'
+import { ResultTable } from './reads/table/table.ts'
 import { startSources } from './reads/views/start-sources.ts'
 import { Views } from './reads/views/views.ts'
 import { openChecker } from './server/agentless/open-checker.ts'
@@ -49,7 +51,8 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   disposables.defer(limitHeapGrowth(host))
   disposables.defer(releaseUnusedMemory({ host }))
   const limit = reloadableLimit(config, host, onReload)
-  const sharedReads = withSharedWatches(withSharedReads(pool, host), { host, config })
+  const results = new ResultTable(host)
+  const sharedReads = withSharedCalls(pool, { host, config, results })
   const dispatch = disposables.adopt(
     clientDispatch({ config, host, pool, sharedReads, router, limit, onReload, log, routerLog }),
     stop,
@@ -69,26 +72,18 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
   const features = makeFeatureGate({ datacenter, pools, supported: supportedFeatures(datacenter, pools), resolveToken })
   const writes = new IdentifiedWrites(host, features)
   const direct = dispatch.gatedBy(features, writes)
-  const { sources, watched } = startSources(agent, { host, pools, pool, router, limit, direct, resolveToken })
-  const views = new Views({
-    host,
-    datacenter,
-    nodeName: config.nodeName,
-    agentsPerServer: () => pools.lan.serf.roster.upCount / Math.max(1, router.of(datacenter).length),
-    sources,
-    direct,
-    watched,
-    snapshot: dispatch.snapshot,
-    resolveToken,
-    log: log.named('views'),
-  })
-  disposables.adopt(views, stop)
+  const reading = { host, datacenter, results, writes: new OwnWrites(config.nodeName), direct, resolveToken }
+  const { sources, watched } = startSources(agent, { ...reading, pools, pool, router, limit })
+  const agentsPerServer = () => pools.lan.serf.roster.upCount / Math.max(1, router.of(datacenter).length)
+  const views = new Views({ ...reading, sources, agentsPerServer })
+  const reads = makeReads({ ...reading, views, watched, snapshot: dispatch.snapshot })
 
   const boundsUnverified = config.acl.enabled && config.acl.defaultPolicy === 'deny'
   const { backend, cache, leafCerts, local, reporter, opened, leave, rejectRequests } = await runCommon(agent, {
     pools,
-    caller: makeGate(views, { host, resolveToken, boundsUnverified }),
-    snapshot: views.snapshot,
+    results,
+    caller: makeGate(reads, { host, resolveToken, boundsUnverified }),
+    snapshot: reads.snapshot,
     servers: pool,
     useDestination: toServers(pool, pools, () => router.of(datacenter)),
     resolveToken,
@@ -98,7 +93,7 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     roleInfo: () => ({ kind: 'client', servers: router.of(datacenter).length }),
   })
   const own = ownInstances({ datacenter, nodeName: config.nodeName, own: local.own })
-  const answering = { pools, views, direct, resolveToken, watchChanges, router, own }
+  const answering = { ...reading, pools, views, watchChanges, router, own }
   backend.ownInstances = own
   backend.lastKnown = await openLastKnown(agent, answering)
   await openChecker(agent, { caller: direct, token: tokens.forAgent })
@@ -133,8 +128,6 @@ export async function startClient(deps: NodeDeps): Promise<RunningNode> {
     reportLastUses: () => reporter.reportLast(),
     rejectRequests() {
       dispatch.stop()
-      views.stop()
-      watched.stop()
       rejectRequests()
       pool.stop()
     },

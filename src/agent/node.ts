@@ -53,6 +53,7 @@ import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './ope
 import { lazyDiagnostician } from './operations/diagnostics/open.ts'
 import type { RestartRole, Restarts } from './operations/restart/restarts.ts'
 import { AgentCache } from './reads/cache.ts'
+import type { ResultTable } from './reads/table/table.ts'
 import { renewLease } from './server/agentless/renewal.ts'
 import type { ReadWorkers } from './server/workers/open.ts'
 import { type RunningLocal, runLocal } from './services/local.ts'
@@ -126,6 +127,8 @@ export function withPorts(agent: NodeDeps, ports: Partial<RuntimeConfig['ports']
 /** What a server and a client agent each do in their own way. */
 export interface Role {
   pools: Pools
+  /** The results that the agent keeps. */
+  results: ResultTable
   /** Sends RPCs to the cluster. */
   caller: Caller
   snapshot: SnapshotCaller
@@ -158,14 +161,14 @@ export interface Common {
   /** See `RunningNode`. */
   opened(): void
   leave(): Promise<void>
-  /** Ends blocking queries on the cache and on local state. */
+  /** Ends blocking queries on kept results and on local state. */
   rejectRequests(): void
 }
 
 export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   const { config, nodeId, host, disk, tokens, signer, registry, carryOver, disposables } = agent
   const { onReload } = agent.reloads
-  const { pools, resolveToken, features, writes, clusterSize } = role
+  const { pools, results, resolveToken, features, writes, clusterSize } = role
   const caller = countedCaller(host, role.caller)
   const own = startRecords(agent, caller, resolveToken)
   const { datacenter, nodeName } = config
@@ -230,7 +233,8 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     )
   }
   const knowsLeader = (of: string | undefined) => ((of || datacenter) === datacenter ? role.knowsLeader() : undefined)
-  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken, knowsLeader), stop)
+  disposables.adopt(results, stop)
+  const cache = new AgentCache({ host, results, caller, resolveToken, knowsLeader })
   cache.limit(config.cacheLimit)
   onReload((fresh) => cache.limit(fresh.cacheLimit))
   const observer = trackLeafExpiry({ host, config: config.telemetry.certificate, registry, datacenter })
@@ -255,7 +259,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
   const watchDefaultAllow = defaultIntention.watch
   agent.grpc.add(xdsMethods({ host, backend, resolveToken, watchDefaultAllow, updatesPerSecond, clusterSize }))
   const rejectRequests = () => {
-    cache.stop()
+    results.rejectRequests()
     stopping.abort()
   }
   function opened(): void {

@@ -37,6 +37,7 @@ import { serverRestartRole } from './operations/restart/server-role.ts'
 import { handOverBeforeStop, leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
 import { ownInstances } from './reads/own-instances.ts'
+import { ResultTable } from './reads/table/table.ts'
 import { openAgentless } from './server/agentless/open.ts'
 import { openChecker } from './server/agentless/open-checker.ts'
 import { openServerBackups } from './server/backup/open.ts'
@@ -84,7 +85,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
 
   // RPC dispatch, and the state outside the store that its methods need.
   const supported = supportedFeatures(datacenter, pools)
-  const forwarding = openForwarding(agent, { raft, pools, features: supported, federation })
+  const results = new ResultTable(host)
+  const forwarding = openForwarding(agent, { raft, pools, results, features: supported, federation })
   const acls = openServerAcls(agent, { raft, pools, forwarding })
   const { resolveToken, internalToken } = acls
   const hasProxy = (name: string) => raft.store.read((txn) => nodeHasProxy(txn, name))
@@ -116,6 +118,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   // What a client agent has too: local services and checks, caches, and the backend of the listeners.
   const node = await runCommon(agent, {
     pools,
+    results,
     caller: rpc.gate.forOwnCalls(reloadableLimit(agent.config, host, reloads.onReload)),
     snapshot: snapshots.call,
     servers: forwarding.calls,

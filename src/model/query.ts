@@ -1,5 +1,5 @@
 /** Options and metadata common to all RPC reads and writes. See docs/internals/rpc.md for the wire format. */
-import { type Index, type Instant, type Millis, NANOS_PER_MS, type Nanos } from '../base/text/units.ts'
+import { type Index, type Millis, NANOS_PER_MS, type Nanos } from '../base/text/units.ts'
 
 export interface QueryOptions {
   Token?: string
@@ -41,18 +41,6 @@ export interface QueryMeta {
  * days. That exceeds any real `max_stale`, but not the ten years that stand for no limit in DNS.
  */
 export const UNKNOWN_AGE: Nanos = 100 * 86_400e9
-
-/** What an agent knows about the results that its watches keep current. */
-export interface WatchFreshness {
-  /** They have every write that was acknowledged before this time; negative infinity if that is unknown. */
-  freshAt: Instant
-  knownLeader: boolean
-}
-
-export function metaAt(now: Instant, { freshAt, knownLeader }: WatchFreshness): Omit<QueryMeta, 'Index'> {
-  const age = Math.max(0, Math.ceil((now - freshAt) * NANOS_PER_MS))
-  return { KnownLeader: knownLeader, LastContact: Math.min(age, UNKNOWN_AGE) }
-}
 
 export interface WriteRequest {
   Token?: string

@@ -13,9 +13,9 @@ import { supportedFeatures } from '../../../src/agent/dispatch/supported-feature
 import { IdentifiedWrites } from '../../../src/agent/dispatch/writes/identified-writes.ts'
 import type { Pools } from '../../../src/agent/network/gossip/pools.ts'
 import { CLIENT_POOL, makePool, type Pool } from '../../../src/agent/network/rpc/pool.ts'
-import { withSharedReads } from '../../../src/agent/network/rpc/shared-reads.ts'
-import { withSharedWatches } from '../../../src/agent/network/rpc/shared-watches.ts'
+import { withSharedCalls } from '../../../src/agent/network/rpc/shared-calls.ts'
 import { type PeersHostDeps, peersHost } from '../../../src/agent/network/tls/dial.ts'
+import { ResultTable } from '../../../src/agent/reads/table/table.ts'
 import { startSources } from '../../../src/agent/reads/views/start-sources.ts'
 import { Disposables, stop } from '../../../src/base/disposables.ts'
 import { silentLog as log } from '../../../src/base/logging/log.ts'
@@ -79,7 +79,8 @@ export function proconsulClient(deps: ProconsulClientDeps): Client {
   const router = disposables.adopt(runRouter({ ...routing, area: 'lan' }), stop)
   const onReload = () => {}
   const limit = reloadableLimit(config, host, onReload)
-  const sharedReads = withSharedWatches(withSharedReads(pool, host), { host, config })
+  const results = new ResultTable(host)
+  const sharedReads = withSharedCalls(pool, { host, config, results })
   const dispatch = disposables.adopt(
     clientDispatch({ config, host, pool, sharedReads, router, limit, onReload, log, routerLog: log }),
     stop,
@@ -92,8 +93,9 @@ export function proconsulClient(deps: ProconsulClientDeps): Client {
   const streamHost = { ...countingDials(ownHost, deps, new DialCounter('stream')), openHttp2: watches.openHttp2 }
   const { watched } = startSources(
     { config, disposables },
-    { host: streamHost, pools, pool, router, limit, direct, resolveToken },
+    { host: streamHost, results, pools, pool, router, limit, direct, resolveToken },
   )
+  disposables.adopt(results, stop)
   return {
     views: watches.views,
     call: (method, args) => direct.call(method, args),

@@ -1,4 +1,5 @@
 /** What the HTTP and DNS handlers see of a served snapshot: its reads, and no agent around them. */
+
 import { stop } from '../../base/disposables.ts'
 import { Registry } from '../../base/metrics/metrics.ts'
 import { sleep } from '../../host/sleep.ts'
@@ -6,6 +7,7 @@ import type { Backend, Self } from '../../serve/backend.ts'
 import { authorizeWith } from '../acl/resolved-token.ts'
 import { describeConfig } from '../operations/describe.ts'
 import { AgentCache } from '../reads/cache.ts'
+import { ResultTable } from '../reads/table/table.ts'
 import { type FrozenDeps, frozenCaller, frozenResolver } from './caller.ts'
 import { notInSnapshot, refuseWrite } from './refusals.ts'
 
@@ -14,7 +16,8 @@ export function frozenBackend(deps: FrozenDeps): Backend {
   const { now, date, scheduler, random, log } = host
   const resolveToken = frozenResolver(deps)
   const caller = frozenCaller(deps, resolveToken)
-  const cache = disposables.adopt(new AgentCache(host, caller, resolveToken, () => true), stop)
+  const results = disposables.adopt(new ResultTable(host), stop)
+  const cache = new AgentCache({ host, results, caller, resolveToken, knowsLeader: () => true })
   const stopping = disposables.adopt(new AbortController(), (controller) => controller.abort())
   const dnsToken = config.acl.tokens.dns || config.acl.tokens.default || viewer.token.SecretID
   return {

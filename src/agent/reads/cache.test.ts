@@ -6,10 +6,12 @@ import { Registry } from '../../base/metrics/metrics.ts'
 import { NANOS_PER_MS } from '../../base/text/units.ts'
 import { allowAll } from '../../core/acl/authorizer.ts'
 import { withScheduler } from '../../host/scheduler.ts'
+import { StepLog } from '../../host/wall-steps.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { type ResolveToken, staticToken, UNRESTRICTED } from '../acl/resolved-token.ts'
 import { AgentCache } from './cache.ts'
+import { ResultTable } from './table/table.ts'
 
 /** Creates a cache with a fake clock and RPCs that the test completes. */
 function setUp(resolveToken: ResolveToken = () => UNRESTRICTED) {
@@ -17,30 +19,31 @@ function setUp(resolveToken: ResolveToken = () => UNRESTRICTED) {
   const timers: { at: number; run: () => void }[] = []
   const calls: { args: Record<string, unknown>; answer(reply: unknown): void; fail(error: Error): void }[] = []
   const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
-  const cache = new AgentCache(
-    withScheduler({
-      metrics,
-      log: silentLog,
-      now: () => now,
-      soon: queueMicrotask,
-      wake(at: number, run: () => void) {
-        const timer = { at, run }
-        timers.push(timer)
-        return () => void (timers.includes(timer) && timers.splice(timers.indexOf(timer), 1))
-      },
-    }),
-    {
-      call: (_, args) =>
-        new Promise((resolve, reject) => {
-          calls.push({ args: args as never, answer: resolve as never, fail: reject })
-        }),
+  const wallSteps = new StepLog(0, queueMicrotask)
+  const host = withScheduler({
+    metrics,
+    log: silentLog,
+    wallSteps,
+    now: () => now,
+    soon: queueMicrotask,
+    wake(at: number, run: () => void) {
+      const timer = { at, run }
+      timers.push(timer)
+      return () => void (timers.includes(timer) && timers.splice(timers.indexOf(timer), 1))
     },
-    resolveToken,
-  )
+  })
+  const call = (_: unknown, args: unknown) =>
+    new Promise<never>((resolve, reject) => {
+      calls.push({ args: args as never, answer: resolve as never, fail: reject })
+    })
+  const results = new ResultTable(host)
+  const cache = new AgentCache({ host, results, caller: { call }, resolveToken })
   const settle = () => new Promise<void>((done) => setImmediate(done))
   return {
-    cache,
+    cache: Object.assign(cache, { stop: () => results.rejectRequests() }),
     calls,
+    /** Only the wall clock shows the time for which a machine was frozen. */
+    freeze: (ms: number) => wallSteps.observe(++now, ms),
     /** Non-zero cache counters, without their common prefix. */
     counted: () =>
       Object.fromEntries(
@@ -498,4 +501,13 @@ test('a very long query is served, but not refreshed after its last request', as
   // The refresh that began while the request was running.
   await answer({ Index: 3, Nodes: [] })
   assert.equal(calls.length, 0)
+})
+
+test('the age of a refreshed result includes the time for which the machine was frozen', async () => {
+  const { cache, answer, freeze } = setUp()
+  const first = cache.get('Catalog.ServiceNodes', WEB)
+  await answer({ Index: 1 })
+  assert.equal((await first).reply.LastContact, 0)
+  freeze(3_600_000)
+  assert.ok((await cache.get('Catalog.ServiceNodes', WEB)).reply.LastContact >= 3_600_000 * NANOS_PER_MS)
 })

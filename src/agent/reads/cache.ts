@@ -7,39 +7,27 @@
 
 import { sizeOf } from '../../base/cache/heap-size.ts'
 import { ignoreError } from '../../base/ignore-error.ts'
-import { type Limit, limitReporter, type ReportLimit } from '../../base/limits/limits.ts'
 import { TokenBucket } from '../../base/limits/token-bucket.ts'
 import { type Instant, NANOS_PER_MS } from '../../base/text/units.ts'
 import { METHOD_PERMISSIONS, NO_PERMISSIONS } from '../../core/acl/required-permissions.ts'
-import { POLICIES, RETENTIONS } from '../../core/live/policies.ts'
+import { POLICIES } from '../../core/live/policies.ts'
 import type { Removal } from '../../core/live/results.ts'
 import { deepEqual } from '../../core/store/catalog/same.ts'
 import type { Host } from '../../host/host.ts'
 import type { IndexedCheckServiceNodes } from '../../model/catalog/health-methods.ts'
 import { ConsulError, isAclError } from '../../model/errors.ts'
-import { metaAt, type QueryOptions, type ToDatacenter } from '../../model/query.ts'
+import type { QueryOptions, ToDatacenter } from '../../model/query.ts'
 import type { Args, CallContext, Caller, CancelSignal, Reply } from '../../model/rpc.ts'
 import type { WatchAge } from '../../model/watch-age.ts'
 import type { CachedMethod, CachedReply } from '../../serve/backend.ts'
-import type { ResolvedToken, ResolveToken } from '../acl/resolved-token.ts'
+import type { ResolveToken } from '../acl/resolved-token.ts'
 import type { FetchLimit } from '../config/runtime.ts'
 import { Watch, type Watcher } from '../dispatch/live/watch.ts'
 import { type CacheMeters, cacheMeters } from '../telemetry/meters.ts'
 import { queryKey } from './table/keys.ts'
-import { LiveStore, SharedResult } from './table/shared-result.ts'
-
-/** Whether a method's entries are refreshed in the background, as opposed to refetched when too old. */
-const REFRESHED: Record<CachedMethod, boolean> = {
-  'Catalog.ListDatacenters': false,
-  'Catalog.ListServices': true,
-  'Catalog.NodeServices': true,
-  'Catalog.ServiceNodes': true,
-  'ConnectCA.Roots': true,
-  'DiscoveryChain.Get': true,
-  'Health.ServiceNodes': true,
-  'Intention.Match': true,
-  'PreparedQuery.Execute': false,
-}
+import { KEPT_READS } from './table/methods.ts'
+import { SharedResult } from './table/shared-result.ts'
+import { type GrantedEntry, type Permissions, type ResultTable, type Rules, rulesOf, withAge } from './table/table.ts'
 
 /** Unused entries are evicted after this long. */
 const IDLE_MS_MAX = 72 * 3_600_000
@@ -49,70 +37,63 @@ const STREAMED_IDLE_MS_MAX = 20 * 60_000
 const USED_BACKOFF_MS_MAX = 2_000
 /** A hit on an older result that nothing refreshes has it fetched again for the next caller. */
 const REFETCH_AGE_MS = 5_000
-const ENTRIES: Limit = {
-  name: 'cache_max_entries',
-  message:
-    'agent cache is full: evicting the least recently used entry; spread cached queries over more agents, or add memory',
-}
 /** The query is held as the key, as arguments, and by the pending RPC. */
 const QUERY_COPIES = 4
 /** A longer query is not kept after its requests: the server would process it again with every change, for days. */
 const KEY_LENGTH_MAX = 16 << 10
-/** Stands for the rules of a token that may do everything. */
-const NO_RULES = {}
 
-type CacheHost = Pick<Host, 'now' | 'wake' | 'scheduler' | 'metrics' | 'log'>
+type CacheHost = Pick<Host, 'now' | 'wake' | 'scheduler' | 'metrics'>
 type AnyReply = Partial<IndexedCheckServiceNodes>
-/** Identifies a token's ACL rules. Undefined if the token could not be resolved, so that the last ones apply. */
-type Rules = object | undefined
-
-const rulesOf = ({ token, authorizer }: ResolvedToken): Rules => token && (authorizer.rules ?? NO_RULES)
 
 /** @returns undefined for another datacenter, of which this agent cannot tell */
 export type KnowsLeader = (datacenter: string | undefined) => boolean | undefined
 
+export interface CacheDeps {
+  host: CacheHost
+  results: ResultTable
+  caller: Pick<Caller, 'call'>
+  resolveToken: ResolveToken
+  knowsLeader?: KnowsLeader
+}
+
 export class AgentCache {
-  readonly #resolveToken: ResolveToken
   readonly #shared: Shared
 
-  constructor(host: CacheHost, caller: Pick<Caller, 'call'>, resolveToken: ResolveToken, knowsLeader?: KnowsLeader) {
-    const store = new LiveStore<Entry>(host, RETENTIONS.cache)
-    const meters = cacheMeters(host.metrics, () => store.size)
-    const limit = { perSecond: Number.POSITIVE_INFINITY, burst: 1 }
-    this.#resolveToken = resolveToken
-    this.#shared = { host, caller, store, meters, reportLimit: limitReporter(host), limit, expiries: 0, knowsLeader }
+  constructor(deps: CacheDeps) {
+    const meters = cacheMeters(deps.host.metrics, () => deps.results.size('cache'))
+    this.#shared = { ...deps, meters, limit: { perSecond: Number.POSITIVE_INFINITY, burst: 1 }, expiries: 0 }
   }
 
   /** The synchronous part of `get`. @returns undefined unless the token is known and the result is a hit */
   peek<M extends CachedMethod>(method: M, args: Args<M>): CachedReply<M> | undefined {
-    const { host, store } = this.#shared
+    const { host, results } = this.#shared
     const options = args as QueryOptions
-    const entry = store.get(queryKey(method, options))
+    const entry = results.get<CacheEntry>('cache', queryKey(method, options))
     if (entry === undefined) return undefined
-    const rules = this.#rulesOf(method, options)
-    if (rules instanceof Promise)
-      return void rules.catch(ignoreError('`get` joins the resolution, and reports its error'))
-    if (entry.closed || entry.rules !== rules) return undefined
+    const token = this.#permissionsOf(method, options)
+    if (token instanceof Promise)
+      return void token.catch(ignoreError('`get` joins the resolution, and reports its error'))
+    if (entry.closed || (token !== undefined && !results.authorize(entry, token))) return undefined
     entry.usedAt = host.now()
     return entry.hit(options) as CachedReply<M> | undefined
   }
 
   async get<M extends CachedMethod>(method: M, args: Args<M>, context: CallContext = {}): Promise<CachedReply<M>> {
-    const { host, store, meters } = this.#shared
+    const { host, results, meters } = this.#shared
     const options = args as QueryOptions
     const arrivedAt = host.now()
     const { MaxQueryTime = 0 } = options
     const until = MaxQueryTime > 0 ? arrivedAt + MaxQueryTime / NANOS_PER_MS : null
-    const rules = this.#rulesOf(method, options)
-    let entry = this.#entryFor(method, options, rules instanceof Promise ? await rules : rules)
+    const token = this.#permissionsOf(method, options)
+    let entry = this.#entryFor(method, options, token instanceof Promise ? await token : token)
     const hit = entry.hit(options)
     if (hit !== undefined) return hit as CachedReply<M>
-    let after = REFRESHED[method] ? (options.MinQueryIndex ?? 0) : 0
+    let after = entry.isRefreshed ? (options.MinQueryIndex ?? 0) : 0
     meters.missed(method, (options.MinQueryIndex ?? 0) > 0)
     for (;;) {
       entry.watch.readNow()
       const outcome = await entry.wait(after, until, context.signal)
-      if (entry.key.length > KEY_LENGTH_MAX && !entry.inUse) store.drop(entry)
+      if (entry.key.length > KEY_LENGTH_MAX && !entry.inUse) results.drop(entry)
       if (outcome === 'canceled') throw new ConsulError('shutting-down')
       // After a failed revalidation, serve the cached result unless it is too old or the caller is blocking on its
       // index. `StaleIfError` has no effect, as in Consul 1.8.7.
@@ -137,56 +118,46 @@ export class AgentCache {
   limit(limit: FetchLimit): void {
     if (deepEqual(limit, this.#shared.limit)) return
     this.#shared.limit = limit
-    for (const entry of this.#shared.store.all()) entry.onNewLimit()
+    for (const entry of this.#shared.results.all<CacheEntry>('cache')) entry.onNewLimit()
   }
 
-  /** Stops all refreshes and fails the waiting requests. */
-  stop(): void {
-    this.#shared.store.stop()
+  /** @returns undefined if the method needs no token */
+  #permissionsOf(method: CachedMethod, { Token = '' }: QueryOptions): Permissions | Promise<Permissions> | undefined {
+    return METHOD_PERMISSIONS[method] === NO_PERMISSIONS ? undefined : this.#shared.resolveToken(Token)
   }
 
-  #rulesOf(method: CachedMethod, { Token = '' }: QueryOptions): Rules | Promise<Rules> {
-    if (METHOD_PERMISSIONS[method] === NO_PERMISSIONS) return undefined
-    const resolved = this.#resolveToken(Token)
-    return resolved instanceof Promise ? resolved.then(rulesOf) : rulesOf(resolved)
-  }
-
-  #entryFor(method: CachedMethod, args: object, rules: Rules): Entry {
-    const { host, store } = this.#shared
-    if (store.stopped) throw new ConsulError('shutting-down')
+  #entryFor(method: CachedMethod, args: object, token: Permissions | undefined): CacheEntry {
+    const { host, results } = this.#shared
+    if (results.isClosed('cache')) throw new ConsulError('shutting-down')
     const key = queryKey(method, args)
-    let entry = store.get(key)
-    if (entry?.rules !== undefined && rules !== undefined && entry.rules !== rules) store.drop(entry)
+    let entry = results.get<CacheEntry>('cache', key)
+    if (entry !== undefined && token !== undefined) results.authorize(entry, token)
     if (entry === undefined || entry.closed) {
-      entry = new Entry(this.#shared, key, method, args)
-      store.set(entry, QUERY_COPIES * key.length)
+      entry = new CacheEntry(this.#shared, key, method, args)
+      entry.rules = token && rulesOf(token)
+      results.put(entry, QUERY_COPIES * key.length)
     }
-    entry.rules = rules ?? entry.rules
     entry.usedAt = host.now()
     return entry
   }
 }
 
 /** What all entries have in common. */
-interface Shared {
-  readonly host: CacheHost
-  readonly caller: Pick<Caller, 'call'>
-  readonly store: LiveStore<Entry>
+interface Shared extends Readonly<CacheDeps> {
   readonly meters: CacheMeters
-  readonly reportLimit: ReportLimit
-  readonly knowsLeader: KnowsLeader | undefined
   limit: FetchLimit
   /** Counts the signs that the servers' state was replaced. */
   expiries: number
 }
 
-class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
+class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher<AnyReply> {
+  readonly policy = 'cache'
   readonly watch: Watch
-  rules: Rules
+  readonly isRefreshed: boolean
+  rules: Rules | undefined
   readonly #shared: Shared
   readonly #method: CachedMethod
   readonly #args: object
-  readonly #refreshed: boolean
   /** Since when the result may be out of date; null while a refresh keeps it current. */
   #agesFrom: Instant | null = null
   /** When the last refresh in the background failed; undefined after a result. */
@@ -203,8 +174,8 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     this.#shared = shared
     this.#method = method
     this.#args = args
-    this.#refreshed = REFRESHED[method]
-    this.watch = new Watch(shared.host, this.#refreshed ? POLICIES.cacheRefreshed : POLICIES.cacheOnDemand, this)
+    this.isRefreshed = KEPT_READS.get(method)?.cache === 'refreshed'
+    this.watch = new Watch(shared.host, this.isRefreshed ? POLICIES.cacheRefreshed : POLICIES.cacheOnDemand, this)
   }
 
   /** Counts a hit. @returns undefined if the result does not satisfy these options */
@@ -212,7 +183,7 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     if (!this.isFresh(options) || this.#needsRevalidation(options)) return undefined
     this.#shared.meters.hit(this.#method)
     const hit = { reply: this.reply(this.host.now()), hit: true as const, ageMs: this.#ageMs() }
-    const isDue = this.#refreshed ? this.#failedAt !== undefined : !options.MaxAge && hit.ageMs > REFETCH_AGE_MS
+    const isDue = this.isRefreshed ? this.#failedAt !== undefined : !options.MaxAge && hit.ageMs > REFETCH_AGE_MS
     if (isDue && this.host.now() - (this.#failedAt ?? Number.NEGATIVE_INFINITY) >= USED_BACKOFF_MS_MAX)
       this.watch.readNow()
     return hit
@@ -223,10 +194,11 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
    */
   reply(at: Instant): AnyReply {
     const result = this.result!
-    if (!this.#refreshed || result.LastContact === undefined) return result
+    if (!this.isRefreshed || result.LastContact === undefined) return result
     const hasLeader = this.#shared.knowsLeader?.((this.#args as ToDatacenter).Datacenter) ?? result.KnownLeader
     const knownLeader = hasLeader === true && this.#agesFrom === null
-    return { ...result, ...metaAt(at, { freshAt: this.watch.age.freshAt(), knownLeader }) }
+    const ageMs = this.#shared.results.ageMs(this.watch.age.freshAt())
+    return withAge(result, ageMs - (this.host.now() - at), knownLeader)
   }
 
   #ageMs(): number {
@@ -235,15 +207,15 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
 
   isFresh({ MinQueryIndex = 0, MaxAge = 0 }: QueryOptions): boolean {
     if (this.result === undefined) return false
-    return this.#refreshed ? MinQueryIndex < this.index : !(MaxAge > 0 && this.#ageMs() > MaxAge / NANOS_PER_MS)
+    return this.isRefreshed ? MinQueryIndex < this.index : !(MaxAge > 0 && this.#ageMs() > MaxAge / NANOS_PER_MS)
   }
 
   #needsRevalidation({ MustRevalidate = false }: QueryOptions): boolean {
-    return !this.#refreshed && (MustRevalidate || this.#resultExpiries !== this.#shared.expiries)
+    return !this.isRefreshed && (MustRevalidate || this.#resultExpiries !== this.#shared.expiries)
   }
 
-  isIdle(now: Instant): boolean {
-    return now - this.usedAt > (this.result?.streamed ? STREAMED_IDLE_MS_MAX : IDLE_MS_MAX)
+  sweep(now: Instant): 'keep' | 'drop' {
+    return now - this.usedAt > (this.result?.streamed ? STREAMED_IDLE_MS_MAX : IDLE_MS_MAX) ? 'drop' : 'keep'
   }
 
   /** As in Consul, streamed entries are not limited: their fetches do not reach a server. */
@@ -276,11 +248,11 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     shared.meters.fetched(this.#method, true)
     if (replaces) shared.expiries += 1
     this.#failedAt = undefined
-    this.#agesFrom = this.#refreshed ? null : this.host.now()
+    this.#agesFrom = this.isRefreshed ? null : this.host.now()
     this.#resultExpiries = this.#readExpiries
-    shared.store.set(this, QUERY_COPIES * this.key.length + sizeOf(reply))
+    shared.results.put(this, QUERY_COPIES * this.key.length + sizeOf(reply))
     // A restore or an ACL change can alter the result and leave its index.
-    const changedInPlace = this.#refreshed && index === this.index && !sameResult(this.result, reply)
+    const changedInPlace = this.isRefreshed && index === this.index && !sameResult(this.result, reply)
     this.publish(reply, index, replaces || changedInPlace)
   }
 
@@ -289,14 +261,12 @@ class Entry extends SharedResult<AnyReply> implements Watcher<AnyReply> {
     this.#agesFrom ??= this.host.now()
     this.#failedAt = this.host.now()
     this.release({ error })
-    const isRejected = error instanceof ConsulError && isAclError(error.code)
-    if (this.result === undefined || isRejected) this.#shared.store.drop(this)
+    if (error instanceof ConsulError && isAclError(error.code)) this.#shared.results.revoke(this)
+    else if (this.result === undefined) this.#shared.results.drop(this)
   }
 
   override close(removal?: Removal): void {
-    const { store, meters, reportLimit } = this.#shared
-    if (removal === 'idle') meters.expired.add(1)
-    if (removal === 'evicted') reportLimit(ENTRIES, { entries: store.size + 1, max: RETENTIONS.cache.entriesMax })
+    if (removal === 'idle') this.#shared.meters.expired.add(1)
     super.close()
   }
 }

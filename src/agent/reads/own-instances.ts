@@ -6,19 +6,7 @@ import { OwnRows, type OwnRule } from '../../core/live/own-rows.ts'
 import type { OwnState } from '../../model/catalog/own-state.ts'
 import type { Args, Method, Reply } from '../../model/rpc.ts'
 import { isCurrent, type OwnInstances, type ReplySource } from '../../serve/own-instances.ts'
-import { type ReadArgs, type Result, tagsOf } from './last-known/queries.ts'
-
-/** The field of a reply that has instances, and the method of `OwnRows` that corrects it. */
-const SHAPES: Partial<Record<Method, readonly [field: keyof Result, correction: keyof OwnRows]>> = {
-  'Health.ServiceNodes': ['Nodes', 'instances'],
-  'PreparedQuery.Execute': ['Nodes', 'selectedInstances'],
-  'Catalog.ServiceNodes': ['ServiceNodes', 'catalogRows'],
-  'Catalog.NodeServices': ['NodeServices', 'node'],
-  'Catalog.NodeServiceList': ['NodeServices', 'node'],
-  'Health.ChecksInState': ['HealthChecks', 'checks'],
-  'Health.NodeChecks': ['HealthChecks', 'checks'],
-  'Health.ServiceChecks': ['HealthChecks', 'checks'],
-}
+import { KEPT_READS, type ReadArgs, type Result, tagsOf } from './table/methods.ts'
 
 export interface OwnInstancesDeps {
   datacenter: string
@@ -39,11 +27,12 @@ export function ownInstances({ datacenter, nodeName, own, isCutOff }: OwnInstanc
 
   return {
     correct<M extends Method>(method: M, args: Args<M>, reply: Reply<M>, from: ReplySource, onlyPassing: boolean) {
-      const shape = SHAPES[method]
+      const read = KEPT_READS.get(method)
       const result = reply as Result & { streamed?: boolean }
-      if (shape === undefined || (from === 'call' && isCurrent(result) && !result.streamed)) return reply
+      if (read?.correction === undefined || (from === 'call' && isCurrent(result) && !result.streamed)) return reply
       if (from === 'cache' && isCutOff?.() === false) return reply
-      const [field, correction] = shape
+      const { correction, listing } = read
+      const field = listing?.field ?? 'NodeServices'
       const rows = result[field] as object | null | undefined
       if (!rows || !isLocal(args as ReadArgs, result)) return reply
       const rule = ruleOf(method, args as ReadArgs, result, from, onlyPassing)

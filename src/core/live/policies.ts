@@ -1,10 +1,8 @@
-/** What each consumer of live queries declares: how it follows a query (query.ts), and what it retains (results.ts). */
+/** How each consumer of live queries follows its query (query.ts). */
 
-import { ANSWER_BYTES_MAX, CACHE_ENTRIES_MAX, SUBSCRIPTIONS_MAX, VIEW_BYTES_MAX } from '../../base/limits/table.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { BackoffPolicy } from '../../base/time/backoff.ts'
 import { ON_DEMAND, type Policy } from './query.ts'
-import type { Retention } from './results.ts'
 
 /** The longest wait that servers allow by default. */
 const WAIT_MS: Millis = 600_000
@@ -61,16 +59,3 @@ export const POLICIES = {
   /** The feed's index is local to a server's process. A server that fails is skipped instead of retried. */
   aclChanges: { source: 'any-server', backoff: NO_BACKOFF },
 } as const satisfies Record<string, Policy>
-
-export const RETENTIONS = {
-  cache: { entriesMax: CACHE_ENTRIES_MAX, entryBytes: 4 << 10, whenFull: 'evict', sweepMs: 60_000 },
-  /** Further services use blocking queries. */
-  streams: { entriesMax: SUBSCRIPTIONS_MAX, entryBytes: 8 << 10, whenFull: 'refuse', sweepMs: 60_000 },
-  /** A view in use is never evicted for a new one. */
-  views: { bytesMax: VIEW_BYTES_MAX, entryBytes: 4 << 10, whenFull: 'refuse', sweepMs: 10_000 },
-  /** Last known answers. Those that were read only once cannot displace the others. */
-  answers: { bytesMax: 0.8 * ANSWER_BYTES_MAX, entryBytes: 512, whenFull: 'evict', sweepMs: 600_000 },
-  newAnswers: { bytesMax: 0.2 * ANSWER_BYTES_MAX, entryBytes: 512, whenFull: 'evict', sweepMs: 600_000 },
-  /** Bytes are those of the keys and the encoded results. */
-  conditional: { entriesMax: 8_192, bytesMax: 32 << 20, entryBytes: 0, whenFull: 'evict' },
-} as const satisfies Record<string, Retention>

@@ -42,7 +42,7 @@ export interface ClientDispatchDeps {
   onReload: OnReload
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics' | 'random'>
   pool: Pick<Pool, 'call' | 'link'>
-  /** Takes the place of the pool for the reads that callers can share (rpc/shared-reads.ts). */
+  /** Takes the place of the pool for the reads that callers can share (rpc/shared-calls.ts). */
   sharedReads: Pick<Pool, 'call'>
   router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum' | 'needsProbe' | 'monitor' | 'contact'>
   /** RPC rate limit. Every attempt counts. */

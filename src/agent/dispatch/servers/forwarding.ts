@@ -6,6 +6,7 @@ import { secretsEqual } from '../../../base/logging/secrets.ts'
 import { LogThrottle } from '../../../base/logging/throttle.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
+import type { Results } from '../../../core/live/results.ts'
 import type { Env } from '../../../core/methods/table.ts'
 import type { Host } from '../../../host/host.ts'
 import { refused } from '../../../model/errors.ts'
@@ -18,8 +19,7 @@ import type { Pools } from '../../network/gossip/pools.ts'
 import { withGrpcMethods } from '../../network/rpc/grpc-calls.ts'
 import { makePool, type Pool, SERVER_POOL } from '../../network/rpc/pool.ts'
 import type { RpcTunnel } from '../../network/rpc/protocols.ts'
-import { withSharedReads } from '../../network/rpc/shared-reads.ts'
-import { withSharedWatches } from '../../network/rpc/shared-watches.ts'
+import { withSharedCalls } from '../../network/rpc/shared-calls.ts'
 import { withBootstrapCalls } from '../../network/tls/bootstrap-call.ts'
 import { peersHost } from '../../network/tls/dial.ts'
 import type { AgentTls } from '../../network/tls/tls.ts'
@@ -69,6 +69,7 @@ export interface ForwardingDeps {
 interface ForwardingServer {
   raft: Pick<RaftState, 'store' | 'replica'>
   pools: Pools
+  results: Results
   features: Pick<SupportedFeatures, 'lacking'>
   /** Set if other datacenters are reached through mesh gateways. */
   federation: (GatewayRouting & { tunnel: RpcTunnel }) | undefined
@@ -76,7 +77,7 @@ interface ForwardingServer {
 
 export function openForwarding(
   { config, host, tls, tokens, disposables }: ForwardingDeps,
-  { raft: { store, replica }, pools, features, federation: gateways }: ForwardingServer,
+  { raft: { store, replica }, pools, results, features, federation: gateways }: ForwardingServer,
 ): Forwarding {
   const { datacenter, primaryDatacenter, acl, bindAddr } = config
   // With federation through gateways, only this datacenter's servers are dialed directly.
@@ -90,7 +91,7 @@ export function openForwarding(
     stop,
   )
   const bootstrapping = withBootstrapCalls(pool, { host, tls, datacenter, bindAddr })
-  const calls = withSharedWatches(withSharedReads(bootstrapping, host), { host, config })
+  const calls = withSharedCalls(bootstrapping, { host, config, results })
 
   function writableTokens() {
     if (datacenter === primaryDatacenter) return 'all'

@@ -28,7 +28,7 @@ export class ConnectionLost extends Error {
 /** The server's version does not have the RPC method. */
 export class UnknownMethod extends ConsulError {}
 
-/** Makes a read conditional (result-cache.ts). */
+/** Makes a read conditional (conditional-reads.ts). */
 export interface Condition {
   validator: string
   /** The cached reply, if a successful response says that it is unchanged. */

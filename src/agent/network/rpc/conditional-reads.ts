@@ -3,8 +3,7 @@
  * result is never served on its own. It is returned only in place of a response that says it is unchanged, and keeps
  * its identity, so that encoded HTTP bodies are reused too.
  */
-import { RETENTIONS } from '../../../core/live/policies.ts'
-import { Results, type Retention } from '../../../core/live/results.ts'
+import type { Entry, Results } from '../../../core/live/results.ts'
 import type { IndexedCheckServiceNodes } from '../../../model/catalog/health-methods.ts'
 import { NO_VALIDATOR } from '../../../wire/rpc/revalidation.ts'
 import type { ResponseHeader } from '../../../wire/rpc/rpc.ts'
@@ -16,23 +15,21 @@ const RECENT_SLOTS = 4096
 /** The instances of a larger result are kept as they were decoded, since sharing them would take over a millisecond. */
 const SHARED_BYTES_MAX = 128 << 10
 
-interface CachedResult {
-  key: string
+interface CachedResult extends Entry {
   validator: string
   data: object
-  close(): void
 }
 
-export class ResultCache {
-  readonly #results: Results<CachedResult>
+export class ConditionalReads {
+  readonly #results: Results
   /** Reads that differ in token or arguments often have equal results, and then share one copy. */
   readonly #byValidator = new Map<string, CachedResult>()
   readonly #instances = new SharedInstances()
   /** Hashes of recent keys, each in the slot of its low bits. */
   readonly #recent = new Int32Array(RECENT_SLOTS)
 
-  constructor(retention: Retention = RETENTIONS.conditional) {
-    this.#results = new Results(retention)
+  constructor(results: Results) {
+    this.#results = results
   }
 
   /**
@@ -41,7 +38,7 @@ export class ResultCache {
    */
   conditionFor(key: string): Condition | undefined {
     // Held by the condition, so that an eviction during the RPC does no harm.
-    const cached = this.#results.get(key)
+    const cached = this.#results.get<CachedResult>('conditional', key)
     if (cached === undefined && !this.#isRepeated(key)) return undefined
     return {
       validator: cached?.validator ?? NO_VALIDATOR,
@@ -58,12 +55,12 @@ export class ResultCache {
     decoded: object,
     bytes: number,
   ): object {
-    const before = this.#results.get(key)
+    const before = this.#results.get<CachedResult>('conditional', key)
     if (before !== undefined) this.#results.drop(before)
     if (validator === NO_VALIDATOR) return decoded
     const data = this.#byValidator.get(validator)?.data ?? this.#retained(ServiceMethod, decoded, bytes)
-    const result: CachedResult = { key, validator, data, close: () => this.#onClose(result) }
-    if (this.#results.set(result, key.length + bytes)) this.#byValidator.set(validator, result)
+    const result: CachedResult = { policy: 'conditional', key, validator, data, close: () => this.#onClose(result) }
+    if (this.#results.put(result, key.length + bytes)) this.#byValidator.set(validator, result)
     return data
   }
 

@@ -1,18 +1,19 @@
 /**
- * The store of last known answers, by token and query. Only results that found something are kept, so unknown names
+ * The last known answers in the table of results, by token and query. Only results that found something are kept, so unknown names
  * take no space. A flood of names that do exist, as under a query template, stays on probation: an answer leaves that
  * when it is read again later.
  */
+
 import { detached, sizeOf } from '../../../base/cache/heap-size.ts'
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
-import { RETENTIONS } from '../../../core/live/policies.ts'
-import type { Removal, Retained } from '../../../core/live/results.ts'
+import { ENTRY_POLICIES } from '../../../core/live/entry-policies.ts'
+import type { Removal } from '../../../core/live/results.ts'
 import type { Host } from '../../../host/host.ts'
-import { ageOf } from '../../../host/wall-steps.ts'
-import { LiveStore } from '../table/shared-result.ts'
-import type { Grant, Granted } from './grants.ts'
-import { instancesOf, mayRead, type Query, type Result, versionOf } from './queries.ts'
+import type { Result } from '../table/methods.ts'
+import type { GrantedEntry, ResultTable, Rules } from '../table/table.ts'
+import type { Grant } from './grants.ts'
+import { instancesOf, mayRead, type Query, versionOf } from './queries.ts'
 
 /** Longer than the gap between the A and AAAA queries of one lookup. */
 const REPEAT_MS: Millis = 1_000
@@ -20,13 +21,16 @@ const REPEAT_MS: Millis = 1_000
 const SAME_FIRST_MIN = 8
 
 export interface AnswersDeps {
-  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'wallSteps'>
+  host: Pick<Host, 'now'>
+  results: ResultTable
   maxAgeMs(): Millis
   /** The token may have lost its last answer. */
-  onRemoved(grant: Grant, removal: Removal): void
+  onRemoved(grant: Grant): void
 }
 
-export class Answer implements Retained, Granted {
+export class Answer implements GrantedEntry {
+  policy: 'answer' | 'new-answer' = 'new-answer'
+  rules: Rules | undefined
   readonly key: string
   readonly grant: Grant
   readonly query: Query
@@ -45,13 +49,14 @@ export class Answer implements Retained, Granted {
   version: number | string | undefined
   readonly createdAt: Instant
   measuredAt: Instant = Number.NEGATIVE_INFINITY
-  store: LiveStore<Answer> | undefined
+  isClosed = false
   readonly #answers: Answers
 
   constructor(answers: Answers, grant: Grant, query: Query, result: Result) {
     this.#answers = answers
     this.key = detached(keyOf(grant, query.subject, query.variant))
     this.grant = grant
+    this.rules = grant.rules
     this.query = { ...query, datacenter: detached(query.datacenter) }
     this.result = result
     this.createdAt = answers.deps.host.now()
@@ -59,11 +64,11 @@ export class Answer implements Retained, Granted {
 
   /** An upper bound. */
   get ageMs(): Millis {
-    return ageOf(this.#answers.deps.host, this.freshAt)
+    return this.#answers.deps.results.ageMs(this.freshAt)
   }
 
-  isIdle(): boolean {
-    return this.ageMs > this.#answers.deps.maxAgeMs()
+  sweep(): 'keep' | 'drop' {
+    return this.ageMs > this.#answers.deps.maxAgeMs() ? 'drop' : 'keep'
   }
 
   isReadableBy(authorizer: Authorizer): boolean {
@@ -71,12 +76,12 @@ export class Answer implements Retained, Granted {
   }
 
   drop(): void {
-    this.store?.drop(this)
+    this.#answers.deps.results.drop(this)
   }
 
   close(removal: Removal): void {
-    // It has only moved to the other store.
-    if (this.store?.get(this.key) !== this) this.#answers.onClosed(this, removal)
+    this.isClosed = true
+    this.#answers.onClosed(this, removal)
   }
 }
 
@@ -88,33 +93,32 @@ export class Answers {
   revision = 0
   /** Counts those of them that are deletions. */
   deletions = 0
-  readonly #established: LiveStore<Answer>
-  readonly #probation: LiveStore<Answer>
+  /** Counts the answers that their tokens have lost. */
+  revocations = 0
   /** The answers with a variant, by the key of the plain query. */
   readonly #variants = new Map<string, Set<Answer>>()
 
   constructor(deps: AnswersDeps) {
     this.deps = deps
-    this.#established = new LiveStore(deps.host, RETENTIONS.answers)
-    this.#probation = new LiveStore(deps.host, RETENTIONS.newAnswers)
   }
 
   get size(): number {
-    return this.#established.size + this.#probation.size
+    return this.deps.results.size('answer') + this.deps.results.size('new-answer')
   }
 
   get bytes(): number {
-    return this.#established.bytes + this.#probation.bytes
+    return this.deps.results.bytes('answer') + this.deps.results.bytes('new-answer')
   }
 
   get(grant: Grant, subject: string, variant = ''): Answer | undefined {
+    const { results } = this.deps
     const key = keyOf(grant, subject, variant)
-    return this.#established.get(key) ?? this.#probation.get(key)
+    return results.get<Answer>('answer', key) ?? results.get<Answer>('new-answer', key)
   }
 
   /** A copy, with the established answers first. */
   all(): Answer[] {
-    return [...this.#established.all(), ...this.#probation.all()]
+    return [...this.deps.results.all<Answer>('answer'), ...this.deps.results.all<Answer>('new-answer')]
   }
 
   /** Adds an answer or replaces its result. @returns undefined if it does not fit */
@@ -149,23 +153,18 @@ export class Answers {
   }
 
   clear(): void {
-    this.#established.clear()
-    this.#probation.clear()
-  }
-
-  stop(): void {
-    this.#established.stop()
-    this.#probation.stop()
+    this.deps.results.clear('answer')
+    this.deps.results.clear('new-answer')
   }
 
   onClosed(answer: Answer, removal: Removal): void {
     const plainKey = keyOf(answer.grant, answer.query.subject)
     const variants = this.#variants.get(plainKey)
     if (variants?.delete(answer) && variants.size === 0) this.#variants.delete(plainKey)
-    answer.store = undefined
     answer.grant.answers.delete(answer)
     this.revision += 1
-    this.deps.onRemoved(answer.grant, removal)
+    if (removal === 'revoked') this.revocations += 1
+    this.deps.onRemoved(answer.grant)
   }
 
   #open(grant: Grant, query: Query, result: Result): Answer {
@@ -179,22 +178,19 @@ export class Answers {
 
   /** @returns false if the answer does not fit, and is gone */
   #store(answer: Answer, now: Instant): boolean {
+    const { results } = this.deps
     const bytes = 2 * answer.key.length + sizeOf(answer.result)
-    const before = answer.store
-    const hasRoom = this.#established.bytes + bytes < RETENTIONS.answers.bytesMax / 2
-    const isEstablished = before === this.#established || hasRoom || now - answer.createdAt >= REPEAT_MS
-    const store = isEstablished || bytes > RETENTIONS.newAnswers.bytesMax / 2 ? this.#established : this.#probation
-    answer.measuredAt = now
-    // The budget of all caches may evict it from the store that it leaves.
-    if (!store.set(answer, bytes) || !answer.grant.answers.has(answer)) {
-      store.drop(answer)
-      if (answer.store === undefined) this.onClosed(answer, 'evicted')
-      else answer.store.drop(answer, 'evicted')
-      return false
+    const hasRoom = results.bytes('answer') + bytes < ENTRY_POLICIES.answer.bytesMax! / 2
+    const isLarge = bytes > ENTRY_POLICIES['new-answer'].bytesMax! / 2
+    if (answer.policy === 'new-answer' && (hasRoom || isLarge || now - answer.createdAt >= REPEAT_MS)) {
+      results.take(answer)
+      answer.policy = 'answer'
     }
-    answer.store = store
-    if (before !== store) before?.drop(answer)
-    return true
+    answer.measuredAt = now
+    if (results.put(answer, bytes)) return true
+    results.take(answer)
+    answer.close('evicted')
+    return false
   }
 }
 

@@ -1,11 +1,13 @@
 /** The file of last known answers: a magic string, a SHA-256 of the rest, and one msgpack value. */
+
 import { createHash } from 'node:crypto'
 import type { Slices } from '../../../base/slices.ts'
 import type { Millis, WallMs } from '../../../base/text/units.ts'
 import { decodeInSlices, encodeInSlices, Reader } from '../../../wire/msgpack/msgpack.ts'
 import { methodCodec } from '../../../wire/rpc/methods.ts'
 import { bool, bytes, type Codec, int, list, map, struct, text } from '../../../wire/schema.ts'
-import { type KnownMethod, type Result, replyOf, resultOf } from './queries.ts'
+import type { Result } from '../table/methods.ts'
+import { type KnownMethod, replyOf, resultOf } from './queries.ts'
 
 /** A file with another format is ignored, like a damaged one. */
 const MAGIC = Buffer.from('PCKNOWN1')

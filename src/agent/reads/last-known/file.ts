@@ -3,6 +3,7 @@
  * after a change and at a bounded rate. No failure of it reaches a lookup, and none delays the start or the shutdown
  * for long.
  */
+
 import { ANSWER_FILE_BYTES_MAX } from '../../../base/limits/table.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
@@ -10,10 +11,11 @@ import { drain, SliceCounter, type Slices } from '../../../base/slices.ts'
 import type { Millis } from '../../../base/text/units.ts'
 import type { Cancel, Disk, Host } from '../../../host/host.ts'
 import { every, settledWithin } from '../../../host/sleep.ts'
+import { mayHaveAnswer, type Result } from '../table/methods.ts'
 import type { Answer } from './answers.ts'
 import { decodeFile, decodeResult, encodeFile, encodeResult, type Saved, type SavedAnswer } from './file-format.ts'
 import type { Observer } from './observer.ts'
-import { isKnownMethod, isLocal, nodesOf, type Result } from './queries.ts'
+import { isLocal, nodesOf } from './queries.ts'
 import type { Recorder } from './recorder.ts'
 
 const FOLDER = 'discovery'
@@ -117,7 +119,7 @@ export class AnswerFile {
   #tick(): void {
     const { host, recorder, observer } = this.#deps
     const [at, last] = [host.now(), this.#last]
-    const isUrgent = recorder.grants.revocations !== last.revocations
+    const isUrgent = recorder.answers.revocations !== last.revocations
     if (this.#saving !== undefined || (!isUrgent && at < last.at + WRITE_GAP_MS)) return
     recorder.applyDeletions()
     if (!isUrgent && recorder.answers.deletions === last.deletions && at < last.at + last.bytes / BYTES_PER_MS) return
@@ -146,8 +148,7 @@ export class AnswerFile {
     const { host, disk, recorder } = this.#deps
     if (!this.#isOn) return
     const answers = this.#collect()
-    const [revision, { deletions }] = [this.#revision(), recorder.answers]
-    const { revocations } = recorder.grants
+    const [revision, { deletions, revocations }] = [this.#revision(), recorder.answers]
     const Departures = await host.scheduler.run(this.#departures(answers), undefined, 'background')
     const departures = JSON.stringify(Departures)
     const isChanged = revision !== this.#written.revision || departures !== this.#written.departures
@@ -228,7 +229,7 @@ export class AnswerFile {
     const slice = new SliceCounter()
     for (const saved of Answers ?? []) {
       const { Method: method, Reply } = saved
-      if (!isKnownMethod(method) || Reply === null) continue
+      if (!mayHaveAnswer(method) || Reply === null) continue
       const result: Result = yield* decodeResult(method, Reply)
       if (slice.full(4 + Reply.length / 128)) yield
       const [freshDate, expires] = [SavedAt - saved.AgeMs, saved.Expires || Number.POSITIVE_INFINITY]

@@ -13,23 +13,18 @@ import type { Cancel, Host } from '../../../host/host.ts'
 import { expiryOf, isDownPolicy, type ResolveToken, tokenOfAuthorizer } from '../../acl/resolved-token.ts'
 import type { DownPolicy } from '../../config/blocks/acl.ts'
 import { watchToken } from '../../dispatch/live/token.ts'
+import { type GrantedEntry, type ResultTable, type Rules, rulesOf } from '../table/table.ts'
 import { isUnknownToken, Refusals, type RefusalsDeps, type TiedToken } from './refusals.ts'
-
-/** An answer, as its token sees it. */
-export interface Granted {
-  isReadableBy(authorizer: Authorizer): boolean
-  drop(): void
-}
 
 export interface Grant extends TiedToken {
   readonly digest: string
-  readonly answers: Set<Granted>
+  readonly answers: Set<GrantedEntry>
   /** Undefined for a token from the file, until a request presents it. */
   secret?: string
   /** Undefined until a server has resolved the token, in this process or an earlier one. */
   expires?: WallMs
-  /** The rules that the answers are known to satisfy; `unknown` for those from the file. */
-  rules?: object | 'unknown'
+  /** The rules that the answers are known to satisfy. */
+  rules?: Rules | undefined
   /** A read that was sent earlier may have been authorized with other rules. */
   changedAt: Instant
   usedAt: Instant
@@ -38,6 +33,7 @@ export interface Grant extends TiedToken {
 
 export interface GrantsDeps extends RefusalsDeps {
   host: Pick<Host, 'now' | 'date' | 'wake' | 'random'>
+  results: ResultTable
   resolveToken: ResolveToken
   downPolicy: DownPolicy
   /** The agent's token for DNS, which is never evicted. */
@@ -45,10 +41,10 @@ export interface GrantsDeps extends RefusalsDeps {
 }
 
 const NEVER = Number.NEGATIVE_INFINITY
+/** Stands for the rules of a token from the file, which differ from any that it is resolved to. */
+const UNKNOWN_RULES: Rules = {}
 
 export class Grants {
-  /** Counts the answers that their tokens have lost. */
-  revocations = 0
   /** Counts the changes of the tokens' data IDs. */
   revision = 0
   readonly refusals: Refusals<Grant>
@@ -87,7 +83,7 @@ export class Grants {
 
   /** The same for a token from the file. */
   restore(digest: string, expires: WallMs, dataId: string): Grant {
-    return this.#byDigest.get(digest) ?? Object.assign(this.#add(digest), { expires, dataId, rules: 'unknown' })
+    return this.#byDigest.get(digest) ?? Object.assign(this.#add(digest), { expires, dataId, rules: UNKNOWN_RULES })
   }
 
   /** Forgets a token that has no answers. */
@@ -99,8 +95,7 @@ export class Grants {
   }
 
   revoke(grant: Grant): void {
-    this.revocations += grant.answers.size
-    for (const answer of [...grant.answers]) answer.drop()
+    for (const answer of [...grant.answers]) this.#deps.results.revoke(answer)
   }
 
   /** Call after `ACL not found`, and before `isForeign`. */
@@ -135,10 +130,10 @@ export class Grants {
       const spared = digestOf(this.#deps.dnsToken())
       const others = [...this.#byDigest.values()].filter((each) => each.digest !== spared)
       const { answers } = others.reduce((oldest, each) => (each.usedAt < oldest.usedAt ? each : oldest))
-      for (const answer of [...answers]) answer.drop()
+      for (const answer of [...answers]) this.#deps.results.drop(answer)
     }
     const { dataId } = this.refusals
-    const grant = { digest, dataId, answers: new Set<Granted>(), changedAt: NEVER, usedAt: this.#deps.host.now() }
+    const grant = { digest, dataId, answers: new Set<GrantedEntry>(), changedAt: NEVER, usedAt: this.#deps.host.now() }
     this.#byDigest.set(digest, grant)
     return grant
   }
@@ -168,14 +163,12 @@ export class Grants {
       grant.expires ??= Number.POSITIVE_INFINITY
       return
     }
-    const [before, rules] = [grant.rules, authorizer.rules ?? authorizer]
+    const before = grant.rules
     grant.expires = expiryOf(token)
-    grant.rules = rules
-    if (before === undefined || before === rules) return
-    if (before !== 'unknown') grant.changedAt = this.#deps.host.now()
-    const lost = [...grant.answers].filter((answer) => !answer.isReadableBy(authorizer))
-    this.revocations += lost.length
-    for (const answer of lost) answer.drop()
+    grant.rules = rulesOf({ token, authorizer })
+    if (before === grant.rules) return
+    if (before !== undefined && before !== UNKNOWN_RULES) grant.changedAt = this.#deps.host.now()
+    for (const answer of [...grant.answers]) this.#deps.results.authorize(answer, { token, authorizer })
   }
 }
 

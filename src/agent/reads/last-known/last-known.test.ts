@@ -11,10 +11,10 @@ import type { AclPolicy } from '../../../model/acl/acl.ts'
 import { errorFromText } from '../../../model/errors.ts'
 import { UNKNOWN_AGE } from '../../../model/query.ts'
 import type { Args } from '../../../model/rpc.ts'
+import type { ReadArgs } from '../table/methods.ts'
 import { instances } from '../views/views.testing.ts'
 import { AnswerFile, FILE, WRITE_GAP_MS } from './file.ts'
 import { Fleet } from './last-known.testing.ts'
-import type { ReadArgs } from './queries.ts'
 
 CACHES.resize(4 * ANSWER_BYTES_MAX)
 
@@ -56,7 +56,7 @@ test('deletions with long names are applied before they fill the memory', (t) =>
   withAgent(async (_, { lookUp, recorder }) => {
     await lookUp('web')
     const passes = t.mock.method(recorder.answers, 'all')
-    for (let i = 0; i < 300; i++) recorder.onWritten('Catalog.Deregister', { Node: `${i}`.padEnd(4096, 'n') })
+    for (let i = 0; i < 300; i++) recorder.onDeleted('Catalog.Deregister', { Node: `${i}`.padEnd(4096, 'n') })
     assert.equal(passes.mock.callCount(), 1)
   }))
 
@@ -65,7 +65,7 @@ test('deletions share one pass over the answers, and spare what was read after t
     for (const name of ['before', 'after']) await lookUp(name)
     const passes = t.mock.method(recorder.answers, 'all')
     await fleet.sleep(100)
-    for (let i = 0; i < 500; i++) recorder.onWritten('Catalog.Deregister', { Node: i === 0 ? 'n' : `n${i}` })
+    for (let i = 0; i < 500; i++) recorder.onDeleted('Catalog.Deregister', { Node: i === 0 ? 'n' : `n${i}` })
     await lookUp('after')
     fleet.setDown(true)
     assert.equal(await lookUp('after'), 'a stale')

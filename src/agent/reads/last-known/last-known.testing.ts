@@ -18,13 +18,16 @@ import { ServerContact } from '../../dispatch/servers/contact.ts'
 import { routerTo } from '../../dispatch/servers/router.testing.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
 import { ownInstances } from '../own-instances.ts'
+import { makeReads } from '../reads.ts'
+import type { ReadArgs } from '../table/methods.ts'
+import { OwnWrites } from '../table/own-writes.ts'
+import { ResultTable } from '../table/table.ts'
 import type { StreamedInstances } from '../views/health-streams.ts'
 import { Sources } from '../views/sources.ts'
 import { fakeStreams, instances, type State } from '../views/views.testing.ts'
 import { Views } from '../views/views.ts'
 import { LastKnown } from './last-known.ts'
 import { Observer } from './observer.ts'
-import type { ReadArgs } from './queries.ts'
 import { Recorder } from './recorder.ts'
 
 /** Also the step of the clock, which keeps the number of instants low. */
@@ -43,6 +46,7 @@ export class Fleet {
     soon: (run: () => void) => void this.world.after(0, run),
     random: seededRandom(1),
     metrics: NO_METRICS,
+    log: silentLog,
   })
   size = 0
   /** Each service has one instance with this address, unless its name starts with "unknown". */
@@ -98,6 +102,8 @@ export class Fleet {
       host,
       datacenter: 'dc1',
       nodeName: 'own',
+      results: new ResultTable(host),
+      writes: new OwnWrites('own'),
       direct,
       resolveToken: () => UNRESTRICTED,
       log: silentLog,
@@ -111,13 +117,9 @@ export class Fleet {
       streams: fakeStreams(EXACT_SERVER, () => this.#subscribe()),
       serversEnforceAcls: () => false,
     })
-    const views = new Views({
-      ...shared,
-      sources,
-      agentsPerServer: () => this.size / 3,
-      watched: direct,
-      snapshot: () => Promise.reject(new Error('no snapshots')),
-    })
+    const views = new Views({ ...shared, sources, agentsPerServer: () => this.size / 3 })
+    const snapshot = () => Promise.reject(new Error('no snapshots'))
+    const reads = makeReads({ ...shared, views, watched: direct, snapshot })
     const own = ownInstances({ ...shared, own: ownState(new LocalState(), () => 0) })
     const observer = new Observer({ ...shared, roster: { size: 1, named: () => [] } })
     const recorder = new Recorder(
@@ -131,15 +133,15 @@ export class Fleet {
       { enabled: true, maxAgeMs: 24 * 3_600_000, http: false, persist: false },
     )
     const lastKnown = new LastKnown({ ...shared, recorder, observer, own, contact: new ServerContact(host, 'dc1') })
-    views.listen(recorder)
+    recorder.follow(views, shared.writes)
     this.size += 1
 
     /** Reads as DNS does. @returns the addresses, then "stale" if it is the last known answer */
     async function lookUp(ServiceName: string, more: ReadArgs = {}): Promise<string> {
       const [method, args] = ['Health.ServiceNodes', { ServiceName, AllowStale: true, ...more }] as const
       const options = { maxAgeMs: Number.POSITIVE_INFINITY, onlyPassing: false }
-      const viewed = views.peek(method, args)
-      const fetch = async (signal: CancelSignal) => ({ reply: await views.call(method, args, { signal }) })
+      const viewed = reads.peek(method, args)
+      const fetch = async (signal: CancelSignal) => ({ reply: await reads.call(method, args, { signal }) })
       const { reply, isStale }: Answered<typeof method> = viewed
         ? { reply: viewed, isStale: false }
         : await lastKnown.read(method, args, options, fetch)

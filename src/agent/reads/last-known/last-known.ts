@@ -3,6 +3,7 @@
  * (docs/internals/live-queries.md). It decides when to stop waiting and what to serve; recorder.ts decides what is
  * remembered.
  */
+
 import type { Instrument } from '../../../base/metrics/metrics.ts'
 import { shuffle } from '../../../base/random.ts'
 import { type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
@@ -15,21 +16,12 @@ import { UNKNOWN_AGE } from '../../../model/query.ts'
 import type { Args, CancelSignal, Method } from '../../../model/rpc.ts'
 import type { Answered, AnswerOptions, Fetched, LastKnownAnswers } from '../../../serve/last-known.ts'
 import type { OwnInstances } from '../../../serve/own-instances.ts'
+import { mayHaveAnswer, type ReadArgs, type Result, tagsOf } from '../table/methods.ts'
+import { withAge } from '../table/table.ts'
 import type { Answer } from './answers.ts'
 import type { Observer } from './observer.ts'
 import { isVerdict, OutageProbe, type OutageProbeDeps } from './outage-probe.ts'
-import {
-  instancesOf,
-  isEmpty,
-  isKnownMethod,
-  isLocal,
-  type ReadArgs,
-  type Result,
-  replyOf,
-  resultOf,
-  tagsOf,
-  withSurvivors,
-} from './queries.ts'
+import { instancesOf, isAnswer, isLocal, replyOf, resultOf, withSurvivors } from './queries.ts'
 import type { Read, Recorder } from './recorder.ts'
 import { isUnknownToken } from './refusals.ts'
 import { Targets } from './targets.ts'
@@ -88,7 +80,7 @@ export class LastKnown implements LastKnownAnswers {
   covers(via: 'dns' | 'http', method: Method, args: unknown): boolean {
     const { enabled, http } = this.#recorder.config
     const { AllowStale, MinQueryIndex } = args as ReadArgs
-    if (!enabled || !AllowStale || MinQueryIndex || !isKnownMethod(method)) return false
+    if (!enabled || !AllowStale || MinQueryIndex || !mayHaveAnswer(method)) return false
     return via === 'dns' || (http && method !== 'PreparedQuery.Execute')
   }
 
@@ -191,7 +183,7 @@ export class LastKnown implements LastKnownAnswers {
    */
   async #fetch<M extends Method>(read: Read, fetching: Promise<Fetched<M>>, signal: CancelSignal): Promise<Fetched<M>> {
     const denies = await fetching.then(
-      ({ reply }) => reply === '' && isEmpty(read.query, resultOf(reply)),
+      ({ reply }) => reply === '' && !isAnswer(read.query, resultOf(reply)),
       async (error: unknown) => {
         if (isUnknownToken(error)) await this.#recorder.grants.judgeRefusal(read.token)
         if (this.#probes.get(read.query.datacenter)?.explains(error)) throw new ConsulError('datacenter-unreachable')
@@ -313,7 +305,7 @@ export class LastKnown implements LastKnownAnswers {
   }
 
   #serve<M extends Method>(answer: Answer, survivors: Result): Answered<M> {
-    const result = { ...survivors, KnownLeader: false, LastContact: Math.ceil(answer.ageMs * NANOS_PER_MS) }
+    const result = withAge(survivors, answer.ageMs, false)
     if (answer.shuffles > 0 && result.Nodes) result.Nodes = shuffle(result.Nodes.slice(), this.#deps.host.random)
     this.#served.add(1)
     return { reply: replyOf<M>(result), isStale: true }

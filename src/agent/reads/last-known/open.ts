@@ -1,4 +1,5 @@
 /** Assembles the last known answers of a client agent, between its views, its gossip pool and its data directory. */
+
 import type { CarryOver } from '../../../base/carry-over.ts'
 import { type Disposables, stop } from '../../../base/disposables.ts'
 import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
@@ -12,6 +13,8 @@ import type { AgentTokens } from '../../acl/tokens.ts'
 import type { Reloads } from '../../config/reload.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
+import type { OwnWrites } from '../table/own-writes.ts'
+import type { ResultTable } from '../table/table.ts'
 import type { Views } from '../views/views.ts'
 import { AnswerFile } from './file.ts'
 import { LastKnown, type LastKnownDeps } from './last-known.ts'
@@ -30,6 +33,8 @@ interface AgentDeps {
 
 interface ClientDeps {
   pools: Pools
+  results: ResultTable
+  writes: OwnWrites
   views: Views
   router: Pick<LastKnownDeps, 'contact'>
   /** Sends a call to a server. */
@@ -41,7 +46,7 @@ interface ClientDeps {
 
 export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promise<LastKnown> {
   const { config, host, disk, tokens, reloads, disposables } = agent
-  const { pools, views, direct, resolveToken, own } = client
+  const { pools, results, writes, views, direct, resolveToken, own } = client
   const { datacenter, nodeName } = config
   const log = host.log.named('client').named('last_known')
   const observer = new Observer({ host, nodeName, roster: pools.lan.serf.roster })
@@ -52,7 +57,18 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
     config.acl.enabled &&
     pools.lanServers().every(({ status, tags }) => status !== 'alive' || hasFeatureLevel({ tags }, IDENTITY_LEVEL))
   const recorder = new Recorder(
-    { host, datacenter, resolveToken, downPolicy, dnsToken, direct, serversReportDataId, viewed: views.latest, log },
+    {
+      host,
+      results,
+      datacenter,
+      resolveToken,
+      downPolicy,
+      dnsToken,
+      direct,
+      serversReportDataId,
+      viewed: views.latest,
+      log,
+    },
     config.lastKnown,
   )
   disposables.adopt(recorder, stop)
@@ -60,7 +76,7 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
   const review = () => recorder.grants.refusals.review()
   client.watchChanges(({ Reset }) => Reset && review())
   pools.onMember('lan', (_, { tags }) => tags.role === 'consul' && review())
-  views.listen(recorder)
+  recorder.follow(views, writes)
   const { contact } = client.router
   const lastKnown = disposables.adopt(
     new LastKnown({ host, datacenter, direct, recorder, observer, own, contact, log }),

@@ -1,73 +1,26 @@
-/** The reads that have a last known answer: their keys, and what the layer needs to know about each method's reply. */
+/**
+ * The keys of last known answers, which are part of their file's format, and the operations on the rows of an answer.
+ */
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
-import { HEALTH_ROWS, type InstanceRows, type Observations, survivors } from '../../../core/live/survivors.ts'
-import { mayReadInstance, wantedTags } from '../../../core/methods/catalog/health.ts'
+import { type Observations, survivors } from '../../../core/live/survivors.ts'
+import { mayReadInstance } from '../../../core/methods/catalog/health.ts'
 import { readsAll } from '../../../core/methods/catalog/visibility.ts'
-import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
-import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { HealthRule } from '../../../model/catalog/selection.ts'
-import type { ServiceNode } from '../../../model/catalog/service.ts'
-import type { QueryMeta } from '../../../model/query.ts'
 import type { Method, Reply } from '../../../model/rpc.ts'
+import {
+  isEmpty,
+  KEPT_READS,
+  type Listing,
+  type MethodWith,
+  type ReadArgs,
+  type Result,
+  tagsOf,
+} from '../table/methods.ts'
 
-/** The arguments of any of the methods. */
-export type ReadArgs = Partial<
-  ServiceSpecificRequest & NodeSpecificRequest & { QueryIDOrName: string; State: string; IPv6: boolean }
->
+export type KnownMethod = MethodWith<'answer'>
 
-/** The reply of any of the methods. A virtual IP, which is a bare string, is wrapped. */
-export interface Result extends QueryMeta {
-  Nodes?: unknown[] | null
-  ServiceNodes?: ServiceNode[] | null
-  HealthChecks?: HealthCheck[] | null
-  NodeServices?: { Node: { Node: string } | null } | null
-  Services?: object | null
-  VirtualIP?: string
-  /** Of a prepared query's instances. */
-  Datacenter?: string
-  PeerName?: string
-  /** The number of targets that a prepared query has called. */
-  Failovers?: number
-  IgnoreCheckIDs?: string[] | null
-}
-
-/** The field of a reply that lists rows on nodes, and how to read them. Only instances have more than a node. */
-interface Listing {
-  field: 'Nodes' | 'ServiceNodes' | 'HealthChecks'
-  rows: InstanceRows<never> | Pick<InstanceRows<never>, 'node'>
-}
-
-const ON_NODE = { node: (row: { Node: string }) => row.Node }
-const CHECKS: Listing = { field: 'HealthChecks', rows: ON_NODE }
-const CATALOG_ROWS: InstanceRows<ServiceNode> = {
-  ...ON_NODE,
-  serviceId: (row) => row.ServiceID,
-  hadAgent: () => false,
-  isUsable: () => true,
-}
-
-const LISTINGS = {
-  'Health.ServiceNodes': { field: 'Nodes', rows: HEALTH_ROWS },
-  // The servers have applied the query's own rule of health.
-  'PreparedQuery.Execute': { field: 'Nodes', rows: { ...HEALTH_ROWS, isUsable: () => true } },
-  'Catalog.ServiceNodes': { field: 'ServiceNodes', rows: CATALOG_ROWS },
-  'Catalog.ListNodes': { field: 'Nodes', rows: ON_NODE },
-  'Health.ChecksInState': CHECKS,
-  'Health.NodeChecks': CHECKS,
-  'Health.ServiceChecks': CHECKS,
-  'Catalog.NodeServices': undefined,
-  'Catalog.NodeServiceList': undefined,
-  'Catalog.ListServices': undefined,
-  'Catalog.GatewayServices': undefined,
-  'Catalog.VirtualIPForService': undefined,
-} satisfies Partial<Record<Method, Listing | undefined>>
-
-export type KnownMethod = keyof typeof LISTINGS
-
-export const isKnownMethod = (method: string): method is KnownMethod => Object.hasOwn(LISTINGS, method)
-
-const listingOf = (method: KnownMethod): Listing | undefined => LISTINGS[method]
+const listingOf = (method: KnownMethod): Listing | undefined => KEPT_READS.get(method)!.listing
 
 /** A read without its token. */
 export interface Query {
@@ -98,8 +51,6 @@ export function queryOf(method: KnownMethod, args: ReadArgs, ownDatacenter: stri
   return { method, datacenter, isRemote: datacenter !== ownDatacenter || PeerName !== '', subject, variant }
 }
 
-export const tagsOf = (args: ReadArgs): string[] | undefined => wantedTags(args as ServiceSpecificRequest)
-
 export function resultOf(reply: unknown): Result {
   return typeof reply === 'string'
     ? { Index: 0, LastContact: 0, KnownLeader: true, VirtualIP: reply }
@@ -108,13 +59,9 @@ export function resultOf(reply: unknown): Result {
 
 export const replyOf = <M extends Method>(result: Result): Reply<M> => (result.VirtualIP ?? result) as Reply<M>
 
-/** Whether nothing was found. The lack of an IPv6 address is an answer: resolvers ask for both families. */
-export function isEmpty({ variant }: Query, result: Result): boolean {
-  const { Nodes, ServiceNodes, HealthChecks, NodeServices, Services, VirtualIP } = result
-  if (VirtualIP !== undefined) return VirtualIP === '' && variant === ''
-  if (Services) return Object.keys(Services).length === 0
-  return !NodeServices?.Node && !(Nodes ?? ServiceNodes ?? HealthChecks)?.length
-}
+/** Whether a result is worth keeping. The lack of an IPv6 address is an answer: resolvers ask for both families. */
+export const isAnswer = ({ variant }: Query, result: Result): boolean =>
+  !isEmpty(result) || (result.VirtualIP !== undefined && variant !== '')
 
 /** The instances of a health query or a prepared query. */
 export function instancesOf(method: KnownMethod, { Nodes }: Result): CheckServiceNode[] | undefined {

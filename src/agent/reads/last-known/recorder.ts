@@ -2,34 +2,28 @@
  * Keeps the last known answers up to date with what the agent learns: replies, refusals, the results of views, which
  * serve their reads without it, and deletions through this agent.
  */
-import { type Limit, limitReporter } from '../../../base/limits/limits.ts'
-import { ANSWER_BYTES_MAX } from '../../../base/limits/table.ts'
-import type { Log } from '../../../base/logging/log.ts'
+
 import { type Instant, NANOS_PER_MS } from '../../../base/text/units.ts'
 import type { Host } from '../../../host/host.ts'
-import { ageOf } from '../../../host/wall-steps.ts'
 import { UNKNOWN_AGE } from '../../../model/query.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { LastKnownConfig } from '../../config/runtime.ts'
 import { Deletions } from '../table/deletions.ts'
-import type { ViewsListener } from '../views/views.ts'
+import { mayHaveAnswer, type ReadArgs, type Result } from '../table/methods.ts'
+import type { OwnWrites } from '../table/own-writes.ts'
+import type { Views } from '../views/views.ts'
 import { type Answer, Answers } from './answers.ts'
 import { Grants, type GrantsDeps } from './grants.ts'
-import { isEmpty, isKnownMethod, type Query, queryOf, type ReadArgs, type Result } from './queries.ts'
+import { isAnswer, isLocal, type Query, queryOf, without } from './queries.ts'
 
 /** Deletions of this size, about 4,000, share one pass over the answers. */
 const DELETION_BYTES_MAX = 1 << 20
-const BYTES: Limit = {
-  name: 'max_last_known_bytes',
-  message: 'last known answers are too large: forgetting some; spread the lookups over more agents, or add memory',
-}
 
 export interface RecorderDeps extends GrantsDeps {
-  host: Pick<Host, 'now' | 'date' | 'wake' | 'scheduler' | 'random' | 'metrics' | 'wallSteps'>
+  host: Pick<Host, 'now' | 'date' | 'wake' | 'random' | 'metrics'>
   datacenter: string
   /** The current result of a read's view, if it has one. */
   viewed(method: Method, args: ReadArgs): Result | undefined
-  log: Log
 }
 
 export interface Read {
@@ -38,7 +32,7 @@ export interface Read {
   token: string
 }
 
-export class Recorder implements ViewsListener {
+export class Recorder {
   readonly answers: Answers
   readonly grants: Grants
   config: LastKnownConfig
@@ -46,21 +40,24 @@ export class Recorder implements ViewsListener {
   readonly #deletions = new Deletions()
 
   constructor(deps: RecorderDeps, config: LastKnownConfig) {
-    const { host, log } = deps
-    const reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
+    const { host, results } = deps
     this.#deps = deps
     this.config = config
     this.grants = new Grants(deps)
     this.answers = new Answers({
       host,
+      results,
       maxAgeMs: () => this.config.maxAgeMs,
-      onRemoved: (grant, removal) => {
-        if (removal === 'evicted') reportLimit(BYTES, { max: ANSWER_BYTES_MAX })
-        this.grants.release(grant)
-      },
+      onRemoved: (grant) => this.grants.release(grant),
     })
     host.metrics.gauge('client.last_known.entries', () => this.answers.size)
     host.metrics.gauge('client.last_known.bytes', () => this.answers.bytes)
+  }
+
+  /** Has the views and the agent's own writes reported here. */
+  follow(views: Pick<Views, 'onResult'>, writes: Pick<OwnWrites, 'onDeleted'>): void {
+    views.onResult = (method, args, result) => this.#onViewResult(method, args, result)
+    writes.onDeleted = (method, args) => this.onDeleted(method, args)
   }
 
   configure(config: LastKnownConfig): void {
@@ -70,18 +67,17 @@ export class Recorder implements ViewsListener {
 
   stop(): void {
     this.configure({ ...this.config, enabled: false })
-    this.answers.stop()
     this.grants.refusals.stop()
   }
 
   /** Takes the result of a view, which may have followed changes since its last read. */
-  onViewResult(method: Method, args: ReadArgs, result: Result): void {
+  #onViewResult(method: Method, args: ReadArgs, result: Result): void {
     const isWanted = this.config.http || (args.Token ?? '') === this.#deps.dnsToken()
     const read = isWanted && this.config.enabled ? this.readOf(method, args) : undefined
     if (read !== undefined) this.#rememberViewed(read, result)
   }
 
-  onWritten(method: Method, args: unknown): void {
+  onDeleted(method: Method, args: unknown): void {
     const { host, datacenter } = this.#deps
     if (this.answers.size === 0) return
     this.#deletions.add(method, args, (args as ReadArgs).Datacenter || datacenter, host.now())
@@ -93,18 +89,26 @@ export class Recorder implements ViewsListener {
     if (this.#deletions.bytes === 0) return
     for (const answer of this.answers.all()) {
       const { grant, query, result, freshAt, isContradicted } = answer
-      const rest = answer.store === undefined ? result : this.#deletions.remainderOf(answer)
+      const rest = answer.isClosed ? result : this.#remainderOf(answer)
       if (rest === result) continue
-      if (rest === undefined || isEmpty(query, rest)) answer.drop()
+      if (rest === undefined || !isAnswer(query, rest)) answer.drop()
       else if (this.answers.put(grant, query, rest, freshAt)) answer.isContradicted = isContradicted
       this.answers.deletions += 1
     }
     this.#deletions.clear()
   }
 
+  /** @returns what is left of an answer: its own result if all is, and undefined if its query is gone */
+  #remainderOf({ query, result, freshAt }: Answer): Result | undefined {
+    const { method, datacenter } = query
+    if (method === 'PreparedQuery.Execute' && this.#deletions.hasQuery(datacenter, freshAt)) return undefined
+    const isGone = (node: string, id?: string) => this.#deletions.hasInstance(datacenter, freshAt, node, id)
+    return isLocal(query, result) ? without(method, result, isGone) : result
+  }
+
   readOf(method: Method, given: unknown): Read | undefined {
     const args = given as ReadArgs
-    const query = isKnownMethod(method) ? queryOf(method, args, this.#deps.datacenter) : undefined
+    const query = mayHaveAnswer(method) ? queryOf(method, args, this.#deps.datacenter) : undefined
     return query && { query, args, token: args.Token ?? '' }
   }
 
@@ -122,8 +126,8 @@ export class Recorder implements ViewsListener {
     if (mayBeOlder && freshAt < held.freshAt) return false
     if (!this.config.enabled) return true
     const grant = this.grants.find(token)
-    const isTooOld = ageOf(this.#deps.host, freshAt) > this.config.maxAgeMs
-    if (isEmpty(query, result)) {
+    const isTooOld = this.#deps.results.ageMs(freshAt) > this.config.maxAgeMs
+    if (!isAnswer(query, result)) {
       if (grant !== undefined) this.answers.remove(grant, query)
     } else if (!isTooOld && (grant === undefined || sentAt >= grant.changedAt))
       this.answers.put(grant ?? this.grants.open(token), query, result, freshAt)

@@ -2,12 +2,14 @@
  * Finds a node among the instances of the answers that have been served. A client resolves the target of an SRV record
  * itself, and in an outage it may fail over to one that it has never looked up.
  */
+
 import { detached, sizeOf } from '../../../base/cache/heap-size.ts'
 import { fold } from '../../../base/text/text.ts'
 import type { Node } from '../../../model/catalog/catalog.ts'
+import type { Result } from '../table/methods.ts'
 import type { Answer, Answers } from './answers.ts'
 import type { Grant } from './grants.ts'
-import { instancesOf, type Query, type Result } from './queries.ts'
+import { instancesOf, type Query } from './queries.ts'
 
 /** Beyond this, about 20,000 nodes, the index starts over. An answer is indexed again when it is next served. */
 const BYTES_MAX = 4 << 20

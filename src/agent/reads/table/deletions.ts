@@ -8,8 +8,6 @@ import type { Instant } from '../../../base/text/units.ts'
 import type { DeregisterRequest } from '../../../model/catalog/catalog.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { TxnRequest } from '../../../model/txn.ts'
-import type { Answer } from '../last-known/answers.ts'
-import { isLocal, type Result, without } from '../last-known/queries.ts'
 
 const NEVER = Number.NEGATIVE_INFINITY
 /** Stands for the whole node. No instance has this ID. */
@@ -18,6 +16,9 @@ const WHOLE_NODE = ''
 const QUERIES = ''
 /** Of a deletion, without its names. */
 const ENTRY_BYTES = 192
+
+export const mayDelete = (method: Method): boolean =>
+  method === 'Catalog.Deregister' || method === 'Txn.Apply' || method === 'PreparedQuery.Apply'
 
 export class Deletions {
   bytes = 0
@@ -42,14 +43,15 @@ export class Deletions {
     }
   }
 
-  /** @returns what is left of an answer: its own result if all is, and undefined if its query is gone */
-  remainderOf({ query, result, freshAt }: Answer): Result | undefined {
-    const isGone = (node: string, id = WHOLE_NODE) => {
-      const ofNode = this.#deletedAt.get(keyOf(query.datacenter, node))
-      return Math.max(ofNode?.get(WHOLE_NODE) ?? NEVER, ofNode?.get(id) ?? NEVER) > freshAt
-    }
-    if (query.method === 'PreparedQuery.Execute' && isGone(QUERIES)) return undefined
-    return isLocal(query, result) ? without(query.method, result, isGone) : result
+  /** Whether a node, or one of its instances, was deleted after that time. */
+  hasInstance(datacenter: string, since: Instant, node: string, id = WHOLE_NODE): boolean {
+    const ofNode = this.#deletedAt.get(keyOf(datacenter, node))
+    return Math.max(ofNode?.get(WHOLE_NODE) ?? NEVER, ofNode?.get(id) ?? NEVER) > since
+  }
+
+  /** The same for any prepared query. */
+  hasQuery(datacenter: string, since: Instant): boolean {
+    return this.hasInstance(datacenter, since, QUERIES)
   }
 
   clear(): void {

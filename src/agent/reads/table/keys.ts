@@ -2,10 +2,7 @@
  * The key under which an agent's views, sources and cache entries find the result of a read. Two reads have the same
  * key only if they have the same result. An absent argument equals an empty one, as on the wire.
  */
-import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
-import type { KeyRequest } from '../../../model/kv/kv.ts'
-
-type KeyArgs = Partial<ServiceSpecificRequest & NodeSpecificRequest & KeyRequest>
+import type { ReadArgs } from './methods.ts'
 
 /** The options that say how to read and not what, and the arguments that the key has in another form. */
 const NOT_SELECTORS = new Set([
@@ -15,10 +12,10 @@ const NOT_SELECTORS = new Set([
 ])
 
 /** Every argument counts unless it is known not to, so that a new one cannot merge two results. */
-export function queryKey(method: string, args: KeyArgs, ownDatacenter = ''): string {
+export function queryKey(method: string, args: ReadArgs, ownDatacenter = ''): string {
   const selectors: string[] = []
   for (const field in args) {
-    const value = args[field as keyof KeyArgs]
+    const value = args[field as keyof ReadArgs]
     if (!value || NOT_SELECTORS.has(field) || (field === 'Datacenter' && value === ownDatacenter)) continue
     if (field !== 'Source' || args.Source!.Node || args.Source!.Ip) selectors.push(field + JSON.stringify(value))
   }
@@ -26,7 +23,7 @@ export function queryKey(method: string, args: KeyArgs, ownDatacenter = ''): str
 }
 
 /** The key of a read that selects by name and tags alone. A name may contain any character, so it has its length. */
-export function plainKey(method: string, args: KeyArgs): string {
+export function plainKey(method: string, args: ReadArgs): string {
   const name = args.ServiceName ?? args.Node ?? args.Key ?? ''
   const head = args.TagFilter ? method + JSON.stringify(args.ServiceTags ?? []) : method
   return `${head} ${name.length} ${name}${args.Token ?? ''}`

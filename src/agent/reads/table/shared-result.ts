@@ -1,53 +1,10 @@
-/** The store of live results (core/live/results.ts) on an agent's clock, and the results that requests block on. */
+/** A result that a live query keeps current, and the requests that block on it. */
 
-import type { Index, Instant, Millis } from '../../../base/text/units.ts'
-import { Results, type Retained, type Retention } from '../../../core/live/results.ts'
-import type { Cancel, Host } from '../../../host/host.ts'
+import type { Index, Instant } from '../../../base/text/units.ts'
+import type { Host } from '../../../host/host.ts'
 import { OUTDATED_INDEX_WAIT_MS } from '../../../model/query.ts'
 import type { CancelSignal } from '../../../model/rpc.ts'
 import type { Watch } from '../../dispatch/live/watch.ts'
-
-/** Has one timer for all entries, and none while it is empty. */
-export class LiveStore<E extends Retained> extends Results<E> {
-  readonly #host: Pick<Host, 'now' | 'wake' | 'scheduler'>
-  readonly #sweepMs: Millis
-  #cancelSweep: Cancel | undefined
-  #stopped = false
-
-  constructor(
-    host: Pick<Host, 'now' | 'wake' | 'scheduler'>,
-    retention: Required<Pick<Retention, 'sweepMs'>> & Retention,
-  ) {
-    super(retention)
-    this.#host = host
-    this.#sweepMs = retention.sweepMs
-  }
-
-  get stopped(): boolean {
-    return this.#stopped
-  }
-
-  override set(entry: E, bytes: number): boolean {
-    if (this.#stopped) return false
-    this.#scheduleSweep()
-    return super.set(entry, bytes)
-  }
-
-  /** Closes all entries, and refuses new ones. */
-  stop(): void {
-    this.#stopped = true
-    this.#cancelSweep?.()
-    this.clear()
-  }
-
-  #scheduleSweep(): void {
-    this.#cancelSweep ??= this.#host.wake(this.#host.now() + this.#sweepMs, () => {
-      this.#cancelSweep = undefined
-      void this.#host.scheduler.run(this.sweep(this.#host.now()), undefined, 'background')
-      if (this.size > 0) this.#scheduleSweep()
-    })
-  }
-}
 
 /** Why a wait ended. After `replaced`, the result is new whatever its index. */
 export type Outcome = 'changed' | 'replaced' | 'timeout' | 'canceled' | 'closed' | { error: unknown }
@@ -58,7 +15,7 @@ interface Waiter {
 }
 
 /** A result that one watch keeps current for any number of requests. */
-export abstract class SharedResult<R> implements Retained {
+export abstract class SharedResult<R> {
   readonly key: string
   abstract readonly watch: Watch
   /** Undefined before the first reply. */

@@ -1,41 +1,27 @@
-/** Classifies RPCs for the views: which reads can have a view, under which key, and which writes may change a view. */
+/** What the views need to know of a read: whether it can have one, its key, and how to compare its results. */
+
 import { deepEqual } from '../../../base/data/deep-equal.ts'
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import { type Selection, selectionOf } from '../../../core/methods/catalog/health.ts'
-import type { NodeSpecificRequest, ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
+import type { ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
-import type { KeyRequest } from '../../../model/kv/kv.ts'
-import type { QueryMeta } from '../../../model/query.ts'
-import type { Method, Reply } from '../../../model/rpc.ts'
+import type { Reply } from '../../../model/rpc.ts'
 import { checkServiceNodesJson } from '../../../wire/json/rows.ts'
 import { plainKey, queryKey } from '../table/keys.ts'
+import type { MethodWith, ReadArgs, Result } from '../table/methods.ts'
 
-export type ViewMethod = 'Health.ServiceNodes' | 'Catalog.ServiceNodes' | 'Catalog.NodeServices' | 'KVS.Get'
-/** The arguments of any of these methods. */
-export type ViewArgs = Partial<ServiceSpecificRequest & NodeSpecificRequest & KeyRequest>
+export type ViewMethod = MethodWith<'view'>
 
 export interface Query {
   method: ViewMethod
-  args: ViewArgs
+  args: ReadArgs
 }
-
-/** A reply to a query. A view replaces its `LastContact` and `KnownLeader`. */
-export type Result = QueryMeta
 
 /** Queries with a longer key, such as those with a large filter, have no source: it would outlive their clients. */
 export const KEY_LENGTH_MAX = 1_024
 
-export function isViewMethod(method: Method): method is ViewMethod {
-  return (
-    method === 'Health.ServiceNodes' ||
-    method === 'KVS.Get' ||
-    method === 'Catalog.NodeServices' ||
-    method === 'Catalog.ServiceNodes'
-  )
-}
-
 /** Whether the read allows stale data, and neither blocks nor belongs to the agent cache. */
-export function isStaleRead(args: ViewArgs): boolean {
+export function isStaleRead(args: ReadArgs): boolean {
   return args.AllowStale === true && !args.MinQueryIndex && !args.UseCache && !args.RequireConsistent
 }
 
@@ -43,7 +29,7 @@ export function isStaleRead(args: ViewArgs): boolean {
  * @returns undefined if the read cannot have a view: the views' probes do not cover other datacenters, and the index of
  *   a result does not cover coordinates, central configuration, gateways or addresses
  */
-export function keyOf(method: ViewMethod, args: ViewArgs, datacenter: string): string | undefined {
+export function keyOf(method: ViewMethod, args: ReadArgs, datacenter: string): string | undefined {
   if (args.Datacenter && args.Datacenter !== datacenter) return undefined
   if (args.Source?.Node || args.MergeCentralConfig || args.Ingress || args.ServiceAddress) return undefined
   // Every DNS lookup computes a key, and a pass over its arguments would add a quarter to the time of a hit.
@@ -63,14 +49,6 @@ export function filterOf(args: ServiceSpecificRequest): Selection | undefined {
   } catch {
     return undefined
   }
-}
-
-/** Whether nothing was found. */
-export function isEmpty(result: Result): boolean {
-  const { Nodes, ServiceNodes, NodeServices, Entries } = result as Partial<
-    Reply<'Health.ServiceNodes'> & Reply<'Catalog.ServiceNodes'> & Reply<'Catalog.NodeServices'> & Reply<'KVS.Get'>
-  >
-  return !NodeServices && !(Nodes ?? ServiceNodes ?? Entries)?.length
 }
 
 /** From this many instances on, transferring a result takes tens of milliseconds. */

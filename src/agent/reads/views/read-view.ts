@@ -9,19 +9,21 @@
  *
  * Otherwise the read is sent as an RPC, whose reply confirms the result or opens a source.
  */
+
 import { sizeOf } from '../../../base/cache/heap-size.ts'
 import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
-import type { Retained } from '../../../core/live/results.ts'
+import type { Entry, Removal } from '../../../core/live/results.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
-import { ageOf } from '../../../host/wall-steps.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import { UNKNOWN_AGE } from '../../../model/query.ts'
 import type { ResolvedToken } from '../../acl/resolved-token.ts'
-import type { Writes } from '../table/own-writes.ts'
+import type { Result } from '../table/methods.ts'
+import type { OwnWrites } from '../table/own-writes.ts'
+import { type ResultTable, withAge } from '../table/table.ts'
 import { Account } from './account.ts'
 import { type Candidates, READS_MIN, REPEAT_MS } from './candidates.ts'
 import type { StreamedInstances } from './health-streams.ts'
-import { largeInstances, matchInstances, type Query, type Result, readWeight, sameResult } from './queries.ts'
+import { largeInstances, matchInstances, type Query, readWeight, sameResult } from './queries.ts'
 import type { Holder } from './source.ts'
 import type { Attachment, Sources } from './sources.ts'
 
@@ -38,14 +40,11 @@ export const EVICTION_MS: Millis = 30_000
 const UNKNOWN_META = { LastContact: UNKNOWN_AGE, KnownLeader: false }
 
 export interface ReadViewDeps {
-  host: Pick<Host, 'now' | 'scheduler' | 'random' | 'wallSteps'>
+  host: Pick<Host, 'now' | 'scheduler' | 'random'>
+  results: ResultTable
   sources: Sources
-  writes: Readonly<Writes>
-  candidates: Pick<Candidates, 'keepOccasional' | 'onFrequent' | 'onViewRead'>
-  /** Records the size of a view's result. @returns false if it does not fit */
-  resize(view: ReadView, bytes: number): boolean
-  drop(view: ReadView): void
-  onClose(view: ReadView): void
+  writes: OwnWrites
+  candidates: Pick<Candidates, 'keepOccasional' | 'onFrequent' | 'onViewRead' | 'release'>
   /** Passes on `latest`: when the source is about to close, and now and then, so that nobody keeps an older copy. */
   report(view: ReadView): void
 }
@@ -58,17 +57,17 @@ export interface Ticket {
   index: Index
 }
 
-export class ReadView implements Retained, Holder<Result | StreamedInstances> {
+export class ReadView implements Entry, Holder<Result | StreamedInstances> {
+  readonly policy = 'view'
   readonly failsOver = false
   readonly key: string
   readonly query: Query
-  /** The number of the last write to the query's key. */
-  written = 0
   /** It was added before its first read, which may be its last. So its first source is the cheapest to open. */
   isEarly = false
   readonly #deps: ReadViewDeps
   readonly #token: ResolvedToken
   readonly #unwatchToken: Cancel
+  readonly #unfollowKey: Cancel | undefined
   /** It outlives its source, for `latestInsteadOf`. */
   #result: Result | undefined
   /** When an RPC last showed the result to be current. */
@@ -106,10 +105,13 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     this.#deps = deps
     this.#token = token
     this.#countedFrom = this.#usefulAt = deps.host.now()
-    this.#unwatchToken = token.onRevoke(() => {
-      this.#verified = -1
-      deps.drop(this)
-    })
+    this.#unwatchToken = token.onRevoke(() => deps.results.revoke(this))
+    if (query.args.Key !== undefined) this.#unfollowKey = deps.writes.follow(query.args.Key)
+  }
+
+  /** Enters the table, or records the size of its result there. @returns false if it does not fit */
+  put(resultBytes: number): boolean {
+    return this.#deps.results.put(this, sizeOf(this.query) + resultBytes)
   }
 
   /**
@@ -120,26 +122,26 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     const result = this.#current()
     const attached = this.#attached
     if (attached === undefined || result === undefined || this.#awaitsSnapshot) return undefined
-    const { host, writes, candidates } = this.#deps
+    const { host, results, writes, candidates } = this.#deps
     const weight = readWeight(result)
     const serverAgeMs = this.#deps.sources.serverAgeMs(attached, weight)
     if (result.Index < this.#indexMin) return undefined
     const now = host.now()
-    const stalenessMs = Math.max(serverAgeMs, ageOf(host, this.#freshAt()))
+    const stalenessMs = Math.max(serverAgeMs, results.ageMs(this.#freshAt()))
     if (stalenessMs > STALENESS_MS_MAX) return undefined
-    if (this.#confirmed < this.written || !this.#isVerified()) return undefined
-    if (writes.mayHaveChanged(this.query, result, this.#confirmed)) return undefined
+    const { method, args } = this.query
+    if (!this.#isVerified() || writes.mayHaveChanged(method, args, result, this.#confirmed)) return undefined
     this.#confirmed = writes.count
     const isDue = now - this.#sentAt >= COMPARE_MS || now - this.#equalAt > STALENESS_MS_MAX
-    const LastContact = Math.ceil(stalenessMs * NANOS_PER_MS)
-    if ((isDue && !attached.server.exactWatches) || (maxStale > 0 && LastContact > maxStale)) return undefined
+    if (isDue && !attached.server.exactWatches) return undefined
+    if (maxStale > 0 && stalenessMs * NANOS_PER_MS > maxStale) return undefined
     this.#account.onServed()
     candidates.onViewRead(now)
     this.#reads += weight
     this.#usefulAt = now
     this.#sourceUsed = true
     this.#indexMin = result.Index
-    return { ...result, LastContact, KnownLeader: true }
+    return withAge(result, stalenessMs, true)
   }
 
   /** Call before a stale read is sent as an RPC. */
@@ -186,33 +188,37 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     if (result === undefined || !this.#isVerified()) return reply
     // Followers that have lost their leader can still be ahead of the view.
     if (reply.Index > result.Index && reply.LastContact < UNKNOWN_AGE) return reply
-    return this.#aged(result)
+    return withAge(result, this.#deps.results.ageMs(this.#freshAt()), false)
   }
 
   /** The newest result that the agent knows, with its age; undefined if that is not the view's. */
   latest(): Result | undefined {
     const result = this.#current()
     const isNewest = this.#attached !== undefined && result !== undefined && result.Index >= this.#indexMin
-    return isNewest && this.#isVerified() ? this.#aged(result) : undefined
+    // The receiver turns the age back into an instant, so steps of the wall clock must not count yet.
+    return isNewest && this.#isVerified() ? withAge(result, this.#deps.host.now() - this.#freshAt(), false) : undefined
   }
 
-  isIdle(now: Instant): boolean {
-    if (now - this.#countedFrom < EVICTION_MS) return false
+  sweep(now: Instant): 'keep' | 'drop' {
+    if (now - this.#countedFrom < EVICTION_MS) return 'keep'
     const { candidates, report } = this.#deps
     report(this)
     const isFrequent = this.#reads >= READS_MIN
     this.#reads = 0
     this.#countedFrom = now
     if (isFrequent) candidates.onFrequent(this.key)
-    return !isFrequent && (now - this.#usefulAt >= REPEAT_MS || !candidates.keepOccasional(this.key))
+    return isFrequent || (now - this.#usefulAt < REPEAT_MS && candidates.keepOccasional(this.key)) ? 'keep' : 'drop'
   }
 
-  close(): void {
+  close(removal: Removal): void {
     this.#closed = true
+    // So that its last result is not passed on.
+    if (removal === 'revoked') this.#verified = -1
     this.#closeSource()
     this.#result = undefined
     this.#unwatchToken()
-    this.#deps.onClose(this)
+    this.#unfollowKey?.()
+    this.#deps.candidates.release(this.key)
   }
 
   onResult(result: Result | StreamedInstances): void {
@@ -268,11 +274,6 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
     if (selection === undefined) return state as Result
     const Nodes = selection.selectNow((state as StreamedInstances).Nodes)
     return Nodes && ({ Index: state.Index, Nodes: Nodes.length > 0 ? Nodes : null, ...UNKNOWN_META } as Result)
-  }
-
-  #aged(result: Result): Result {
-    const LastContact = Math.ceil((this.#deps.host.now() - this.#freshAt()) * NANOS_PER_MS)
-    return { ...result, LastContact, KnownLeader: false }
   }
 
   /** A server that only reports its state may still have the source's query or its events in a queue. */
@@ -338,7 +339,7 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
   }
 
   #resize(bytes: number): boolean {
-    if (this.#deps.resize(this, bytes)) return true
+    if (this.put(bytes)) return true
     this.#discard()
     return false
   }
@@ -352,7 +353,7 @@ export class ReadView implements Retained, Holder<Result | StreamedInstances> {
   }
 
   #release(): void {
-    if (this.#result !== undefined) this.#deps.resize(this, 0)
+    if (this.#result !== undefined) this.put(0)
     this.#result = undefined
   }
 

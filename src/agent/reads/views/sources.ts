@@ -2,6 +2,7 @@
  * Finds or makes the source of a query. All queries about one service with one token share a subscription, whatever
  * their filters. A view that cannot use that gets blocking queries on the server that RPCs go to.
  */
+
 import { detached } from '../../../base/cache/heap-size.ts'
 import type { CarryOver } from '../../../base/carry-over.ts'
 import { TokenBucket } from '../../../base/limits/token-bucket.ts'
@@ -18,8 +19,9 @@ import type { ResolvedToken } from '../../acl/resolved-token.ts'
 import type { Router } from '../../dispatch/servers/router.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
 import { queryKey } from '../table/keys.ts'
+import type { Result } from '../table/methods.ts'
 import type { HealthStreams, StreamedInstances } from './health-streams.ts'
-import { filterOf, KEY_LENGTH_MAX, type Query, type Result } from './queries.ts'
+import { filterOf, KEY_LENGTH_MAX, type Query } from './queries.ts'
 import { QuerySource, type Source, type SourceHost, StreamSource, type StreamSourceDeps } from './source.ts'
 
 /** Rate and burst of the subscriptions that views open. Each costs a server a snapshot, about as much as two reads. */

@@ -19,6 +19,7 @@ import type { Router } from '../../dispatch/servers/router.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
 import { makePeers, type PeersHost } from '../../network/rpc/peers.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
+import type { ResultTable } from '../table/table.ts'
 import { HealthStreams } from './health-streams.ts'
 import { Sources } from './sources.ts'
 import { WatchedReads } from './watched-reads.ts'
@@ -31,6 +32,7 @@ interface SourcesAgent {
 
 interface SourcesDeps {
   host: Host & PeersHost
+  results: ResultTable
   pools: Pools
   pool: Pick<Pool, 'call' | 'watchStream'>
   router: Router
@@ -43,7 +45,7 @@ export function startSources(
   { config, carryOver, disposables }: SourcesAgent,
   deps: SourcesDeps,
 ): { sources: Sources; watched: WatchedReads } {
-  const { host, pools, pool, router, direct, resolveToken } = deps
+  const { host, results, pools, pool, router, direct, resolveToken } = deps
   const { datacenter } = config
   const log = host.log.named('client').named('streams')
   const peers = config.streamingBackend ? disposables.adopt(makePeers(host), stop) : undefined
@@ -55,7 +57,7 @@ export function startSources(
   const sources = new Sources({ ...deps, datacenter, streams, serversEnforceAcls, carryOver })
   const needed = ofServers(pools, (members) => config.acl.enabled && hasConsulServer(members))
   const caller = revocableReads({ caller: direct, resolveToken, needed })
-  const watched = disposables.adopt(new WatchedReads({ host, config, caller, sources, log }), stop)
+  const watched = new WatchedReads({ host, results, config, caller, sources })
   pools.onMember('lan', (event, member) => {
     const server = serverInfo(member)
     if (server === undefined) return

@@ -9,11 +9,12 @@ import { anEntry, aService } from '../../../../test/support/cluster.ts'
 import { CACHES } from '../../../base/cache/cache-budget.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { NANOS_PER_MS } from '../../../base/text/units.ts'
-import { RETENTIONS } from '../../../core/live/policies.ts'
+import { ENTRY_POLICIES, type EntryPolicy } from '../../../core/live/entry-policies.ts'
 import { VIEW_PROBE_INTERVAL_MS as PROBE_INTERVAL_MS } from '../../../core/servers/health.ts'
 import type { AclToken } from '../../../model/acl/acl.ts'
 import { noArchive } from '../../../model/cluster/snapshot.ts'
 import { RevocableToken } from '../../acl/resolved-token.ts'
+import type { ReadArgs } from '../table/methods.ts'
 import {
   CANDIDATES_MAX,
   Candidates,
@@ -23,11 +24,11 @@ import {
   SURGE_MS,
   SURGE_VIEWS,
 } from './candidates.ts'
-import { keyOf, LARGE_INSTANCES_MIN, matchInstances, sameResult, type ViewArgs } from './queries.ts'
+import { keyOf, LARGE_INSTANCES_MIN, matchInstances, sameResult } from './queries.ts'
 import { COMPARE_MS, EVICTION_MS, REOPEN_MS, STALENESS_MS_MAX } from './read-view.ts'
 import { instances, settled, setup } from './views.testing.ts'
 
-const { bytesMax, sweepMs, entryBytes } = RETENTIONS.views
+const { bytesMax, sweepMs, entryBytes } = ENTRY_POLICIES.view as Required<EntryPolicy>
 const REGISTRATION = { Node: 'n', Address: '10.0.0.1' }
 const rowsOf = (reply: object | undefined) => Object.values(reply ?? {}).find(Array.isArray)
 
@@ -58,7 +59,7 @@ for (const [streaming, exactWatches] of [
     test('serves only plain stale reads of this datacenter with its token', async () => {
       const world = await warmed()
       assert.ok(world.peek('k', { Datacenter: 'dc1' }))
-      const others: ViewArgs[] = [{ AllowStale: false }, { RequireConsistent: true }, { MinQueryIndex: 1 }]
+      const others: ReadArgs[] = [{ AllowStale: false }, { RequireConsistent: true }, { MinQueryIndex: 1 }]
       others.push({ UseCache: true }, { Token: 'other' }, { Source: { Node: 'n' } }, { MergeCentralConfig: true })
       for (const extra of others) assert.equal(world.peek('k', extra), undefined, JSON.stringify(extra))
       await world.warm('k', { Datacenter: 'dc2' })
@@ -293,7 +294,7 @@ suite('views', () => {
 
   test("a write to this agent's node holds back only the services that it may change", async () => {
     const world = setup({ streaming: true })
-    const reads: [string, ViewArgs?][] = [['web'], ['db'], ['filtered', { Filter: 'Node.Node == n' }]]
+    const reads: [string, ReadArgs?][] = [['web'], ['db'], ['filtered', { Filter: 'Node.Node == n' }]]
     const heldBackBy = async (write: object) => {
       for (const read of reads) await world.warm(...read)
       await world.views.call('Catalog.Register', { ...REGISTRATION, ...write })
@@ -359,7 +360,7 @@ suite('views', () => {
 
   test('during a surge, the first read of an existing service with the same token opens its view', async () => {
     const world = setup({ streaming: true })
-    const opensView = async (name: string, extra?: ViewArgs) => {
+    const opensView = async (name: string, extra?: ReadArgs) => {
       const before = world.gauge('entries')
       await world.read(name, extra)
       await settled()
@@ -477,11 +478,11 @@ suite('views', () => {
     for (let key = 0; key < 100; key++) await add(`large ${key}`)
     assert.ok(world.gauge('bytes') <= bytesMax)
     assert.ok(world.peek('small 0') && world.peek('large 0') && !world.peek('large 99'))
-    world.views.stop()
+    world.results.stop()
   })
 
   test('a name cannot imitate the key of another query', () => {
-    const key = (args: ViewArgs) => keyOf('Health.ServiceNodes', args, 'dc1')!
+    const key = (args: ReadArgs) => keyOf('Health.ServiceNodes', args, 'dc1')!
     const tagged = key({ ServiceName: 'web', TagFilter: true, ServiceTags: ['a'] })
     assert.notEqual(key({ ServiceName: tagged.slice(tagged.indexOf('web')) }), tagged)
     assert.notEqual(key({ Token: 'a', ServiceName: 'bc' }), key({ Token: 'ab', ServiceName: 'c' }))

@@ -4,7 +4,7 @@
 
 import { aService } from '../../../../test/support/cluster.ts'
 import { sizeOf } from '../../../base/cache/heap-size.ts'
-import { makeLog } from '../../../base/logging/log.ts'
+import { silentLog } from '../../../base/logging/log.ts'
 import { NO_METRICS } from '../../../base/metrics/metrics.ts'
 import { seededRandom } from '../../../base/random.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
@@ -18,9 +18,13 @@ import type { AgeSource, WatchAge } from '../../../model/watch-age.ts'
 import { RevocableToken } from '../../acl/resolved-token.ts'
 import { routerTo } from '../../dispatch/servers/router.testing.ts'
 import type { CallOptions, Pool } from '../../network/rpc/pool.ts'
+import { makeReads } from '../reads.ts'
+import type { ReadArgs } from '../table/methods.ts'
+import { OwnWrites } from '../table/own-writes.ts'
+import { ResultTable } from '../table/table.ts'
 import { READS_MIN } from './candidates.ts'
 import type { HealthStream, StreamedInstances } from './health-streams.ts'
-import type { ViewArgs, ViewMethod } from './queries.ts'
+import type { ViewMethod } from './queries.ts'
 import { Sources } from './sources.ts'
 import { Views } from './views.ts'
 
@@ -45,7 +49,7 @@ export function instances({ value, count = 1 }: State): CheckServiceNode[] {
   }))
 }
 
-function replyOf(method: Method, args: ViewArgs, state: State): object {
+function replyOf(method: Method, args: ReadArgs, state: State): object {
   const meta = { Index: state.index, LastContact: state.restarted ? UNKNOWN_AGE : 0, KnownLeader: !state.restarted }
   const exists = !(args.Key ?? args.ServiceName ?? '').startsWith('unknown')
   if (method === 'KVS.Get') return { ...meta, Entries: exists ? [{ Key: args.Key, Session: state.value }] : null }
@@ -129,13 +133,13 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
   /** What the server tells of each source. */
   const source = { freshAt: () => (world.state.restarted || world.status.isQueueing ? Number.NEGATIVE_INFINITY : now) }
 
-  const call = async (method: Method, args: ViewArgs) => {
+  const call = async (method: Method, args: ReadArgs) => {
     const reply = replyOf(method, args, args.AllowStale ? world.state : (world.leaderState ?? world.state))
     await world.delay
     return reply
   }
 
-  async function callServer(_address: string, method: Method, args: ViewArgs, { signal, age }: CallOptions) {
+  async function callServer(_address: string, method: Method, args: ReadArgs, { signal, age }: CallOptions) {
     world.background.push(method)
     if (world.status.frozen) return never()
     if (method === 'Status.RaftStats')
@@ -161,6 +165,7 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
   }
 
   const host = withScheduler({
+    log: silentLog,
     now: () => now,
     random: seededRandom(1),
     soon: (run) => void setImmediate(run),
@@ -182,32 +187,25 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     streams: streaming ? fakeStreams(server, subscribe) : undefined,
     serversEnforceAcls: () => true,
   })
-  const views = new Views({
-    host,
-    datacenter: 'dc1',
-    nodeName,
-    agentsPerServer: () => 1,
-    direct,
+  const results = new ResultTable(host)
+  const deps = { host, datacenter: 'dc1', results, writes: new OwnWrites(nodeName), direct, sources }
+  const views = makeReads({
+    ...deps,
+    views: new Views({ ...deps, agentsPerServer: () => 1, resolveToken: () => world.token }),
     watched: direct,
     snapshot: async () => ({ meta: { Index: 0, LastContact: 0, KnownLeader: true }, archive: noArchive() }),
-    sources,
-    resolveToken: () => world.token,
-    log: makeLog(
-      'test',
-      () => {},
-      () => 'error',
-    ),
   })
 
   const method: ViewMethod = streaming ? 'Health.ServiceNodes' : 'KVS.Get'
-  const argsOf = (name: string, extra: ViewArgs) =>
+  const argsOf = (name: string, extra: ReadArgs) =>
     ({ [streaming ? 'ServiceName' : 'Key']: name, AllowStale: true, ...extra }) as never
-  const peek = (name = 'k', extra: ViewArgs = {}) => views.peek(method, argsOf(name, extra))
+  const peek = (name = 'k', extra: ReadArgs = {}) => views.peek(method, argsOf(name, extra))
   /** Reads as the listeners do. */
-  const read = async (name = 'k', extra: ViewArgs = {}) => peek(name, extra) ?? views.call(method, argsOf(name, extra))
+  const read = async (name = 'k', extra: ReadArgs = {}) => peek(name, extra) ?? views.call(method, argsOf(name, extra))
 
   return Object.assign(world, {
     views,
+    results,
     sources,
     peek,
     read,
@@ -215,7 +213,7 @@ export function setup({ streaming = false, exactWatches = true, nodeName = 'own'
     timers,
     gauge: (name: string) => gauges.get(`client.views.${name}`)!(),
     /** Reads often enough for a view to be admitted, opened and confirmed. */
-    async warm(name = 'k', extra: ViewArgs = {}) {
+    async warm(name = 'k', extra: ReadArgs = {}) {
       for (let i = 0; i < READS_MIN + 6; i++) {
         await read(name, extra)
         await settled()

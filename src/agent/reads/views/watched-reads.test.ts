@@ -19,6 +19,7 @@ import { frame, makeUnframe } from '../../../wire/grpc/frames.ts'
 import { subscribeEvent, subscribeRequest } from '../../../wire/grpc/subscribe.ts'
 import { decode, encode } from '../../../wire/protobuf/protobuf.ts'
 import { PLAIN_ROUTING } from '../../dispatch/servers/router.testing.ts'
+import { ResultTable } from '../table/table.ts'
 import { HealthStreams } from './health-streams.ts'
 import { Sources, type SourcesDeps } from './sources.ts'
 import { WatchedReads } from './watched-reads.ts'
@@ -47,6 +48,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true, carry
     soon: queueMicrotask,
     random: seededRandom(1),
     metrics: NO_METRICS,
+    log: silentLog,
   })
   const peerOf = (server: string) => ({
     closed: false,
@@ -117,7 +119,7 @@ function setup({ names = ['a', 'b', 'c'], greets = true, proconsul = true, carry
   const config = { datacenter: 'dc1', defaultQueryTime: 300e9, maxQueryTime: 600e9 }
   const caller = { call } as Caller
   const sources = new Sources({ host, datacenter: 'dc1', streams, direct: caller, carryOver } as unknown as SourcesDeps)
-  const health = new WatchedReads({ host, config, caller, sources, log: silentLog })
+  const health = new WatchedReads({ host, results: new ResultTable(host), config, caller, sources })
   async function shows(MinQueryIndex = 0): Promise<string> {
     const args = { ServiceName: 'web', UseCache: true, MinQueryIndex }
     const { Index, Nodes, streamed } = await health.call('Health.ServiceNodes', args)

@@ -4,59 +4,47 @@
  * streaming is unavailable. Source: Consul's agent/rpcclient/health (health.go).
  */
 
-import { type Limit, limitReporter, type ReportLimit } from '../../../base/limits/limits.ts'
-import type { Log } from '../../../base/logging/log.ts'
 import type { Index, Instant, Millis } from '../../../base/text/units.ts'
-import { RETENTIONS } from '../../../core/live/policies.ts'
-import type { Retained } from '../../../core/live/results.ts'
+import type { Entry } from '../../../core/live/results.ts'
 import type { Selection } from '../../../core/methods/catalog/health.ts'
 import type { Host } from '../../../host/host.ts'
 import type { ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
 import type { IndexedCheckServiceNodes } from '../../../model/catalog/health-methods.ts'
-import { metaAt, type QueryOptions, waitMsOf } from '../../../model/query.ts'
+import { type QueryOptions, waitMsOf } from '../../../model/query.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../../model/rpc.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { afterLoss, withRemainingWait } from '../../dispatch/servers/hold.ts'
-import { LiveStore } from '../table/shared-result.ts'
+import { type ResultTable, withAge } from '../table/table.ts'
 import { filterOf } from './queries.ts'
 import type { Holder, StreamSource } from './source.ts'
 import type { Sources } from './sources.ts'
 
 /** An unused subscription is closed after this long. */
 const IDLE_MS: Millis = 20 * 60_000
-const SUBSCRIPTIONS: Limit = {
-  name: 'max_subscriptions',
-  message: 'too many subscriptions: falling back to blocking queries; spread watches over more agents',
-}
 /** Minimum time that a caller waits for the first snapshot before falling back to RPC. */
 const FIRST_RESULT_MS: Millis = 1_000
 /** Minimum time for which blocking queries are used after streaming has failed. */
 const FALLBACK_MS: Millis = 5_000
 
 export interface WatchedReadsDeps {
-  host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'metrics'>
+  host: Pick<Host, 'now' | 'scheduler'>
+  results: ResultTable
   config: Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime'>
   /** Makes RPCs to servers. */
   caller: Pick<Caller, 'call'>
   sources: Pick<Sources, 'streamOf'>
-  log: Log
 }
 
 export class WatchedReads {
   readonly #deps: WatchedReadsDeps
-  readonly #store: LiveStore<Subscription>
-  readonly #reportLimit: ReportLimit
 
   constructor(deps: WatchedReadsDeps) {
-    const { host, log } = deps
     this.#deps = deps
-    this.#store = new LiveStore(host, RETENTIONS.streams)
-    this.#reportLimit = limitReporter({ now: () => host.now(), metrics: host.metrics, log })
   }
 
   call<M extends Method>(method: M, args: Args<M>, context: CallContext = {}): Promise<Reply<M>> {
     const query = args as ServiceSpecificRequest
-    const mayStream = method === 'Health.ServiceNodes' && isStreamable(query) && !this.#store.stopped
+    const mayStream = method === 'Health.ServiceNodes' && isStreamable(query) && !this.#deps.results.isClosed('watch')
     const shared = mayStream ? this.#deps.sources.streamOf(query) : undefined
     const filter = shared && filterOf(query)
     const source = filter && this.#subscribe(shared)
@@ -66,11 +54,8 @@ export class WatchedReads {
 
   /** Tries streaming again for the queries that have fallen back, because a server has joined. */
   retry(): void {
-    for (const subscription of this.#store.all()) if (subscription.source.closed) this.#store.drop(subscription)
-  }
-
-  stop(): void {
-    this.#store.stop()
+    const { results } = this.#deps
+    for (const entry of results.all<Subscription>('watch')) if (entry.source.closed) results.drop(entry)
   }
 
   async #read(
@@ -79,7 +64,7 @@ export class WatchedReads {
     args: ServiceSpecificRequest,
     context: CallContext,
   ): Promise<IndexedCheckServiceNodes> {
-    const { host, config, caller } = this.#deps
+    const { host, config, caller, results } = this.#deps
     const { signal, age } = context
     const send = (own: QueryOptions) => caller.call('Health.ServiceNodes', { ...args, ...own }, context)
     const { MinQueryIndex: after = 0, MaxStaleDuration } = args
@@ -95,10 +80,10 @@ export class WatchedReads {
     const { result } = source
     if (result === undefined)
       return send(withRemainingWait(isFallback ? args : afterLoss(args), host.now() - arrivedAt, config))
-    const meta = metaAt(host.now(), { freshAt: source.watch.age.freshAt(), knownLeader: source.knowsLeader })
+    const meta = withAge({ Index: result.Index }, results.ageMs(source.watch.age.freshAt()), source.knowsLeader)
     if (!MaxStaleDuration || meta.LastContact <= MaxStaleDuration) {
       const Nodes = await host.scheduler.run(filter.select(result.Nodes), signal)
-      return { Index: result.Index, ...meta, Nodes, streamed: true }
+      return { ...meta, Nodes, streamed: true }
     }
     // The wait is over, but the age of a stream is known only to within seconds.
     const reply = await send({ MinQueryIndex: 0 })
@@ -108,57 +93,55 @@ export class WatchedReads {
 
   /** @returns the source, or the closed one before it while its queries fall back; undefined at the limit */
   #subscribe(source: StreamSource): StreamSource | undefined {
-    const { host } = this.#deps
-    const existing = this.#store.get(source.key)
+    const { host, results } = this.#deps
+    const existing = results.get<Subscription>('watch', source.key)
     if (existing !== undefined && host.now() < existing.retryAt) {
       existing.source.usedAt = host.now()
       return existing.source
     }
-    const created = new Subscription(host, this.#store, source)
+    const created = new Subscription(this.#deps, source)
     source.usedAt = host.now()
     source.hold(created)
-    if (this.#store.set(created, source.bytes)) return source
+    if (results.put(created, source.bytes)) return source
     created.close()
-    this.#reportLimit(SUBSCRIPTIONS, { max: RETENTIONS.streams.entriesMax })
     return undefined
   }
 }
 
 /**
- * Holds a source. Once that has given up, it stays in the store without a result, which sends its queries to the
+ * Holds a source. Once that has given up, it stays in the table without a result, which sends its queries to the
  * servers.
  */
-class Subscription implements Retained, Holder<unknown> {
+class Subscription implements Entry, Holder<unknown> {
+  readonly policy = 'watch'
   readonly failsOver = true
   readonly key: string
   readonly source: StreamSource
   /** When another subscription may take its place. */
   retryAt: Instant = Number.POSITIVE_INFINITY
-  readonly #host: Pick<Host, 'now'>
-  readonly #store: LiveStore<Subscription>
+  readonly #deps: WatchedReadsDeps
 
-  constructor(host: Pick<Host, 'now'>, store: LiveStore<Subscription>, source: StreamSource) {
+  constructor(deps: WatchedReadsDeps, source: StreamSource) {
     this.key = source.key
     this.source = source
-    this.#host = host
-    this.#store = store
+    this.#deps = deps
   }
 
   get inUse(): boolean {
     return this.source.inUse
   }
 
-  isIdle(now: Instant): boolean {
-    return now - this.source.usedAt >= IDLE_MS
+  sweep(now: Instant): 'keep' | 'drop' {
+    return now - this.source.usedAt >= IDLE_MS ? 'drop' : 'keep'
   }
 
   onResult(): void {
-    this.#store.set(this, this.source.bytes)
+    this.#deps.results.put(this, this.source.bytes)
   }
 
   onReleased(): void {
-    this.retryAt = this.#host.now() + FALLBACK_MS
-    this.#store.set(this, 0)
+    this.retryAt = this.#deps.host.now() + FALLBACK_MS
+    this.#deps.results.put(this, 0)
   }
 
   close(): void {

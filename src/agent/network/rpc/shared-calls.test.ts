@@ -1,4 +1,5 @@
 /** Tests shared and conditional reads between a pool and a server port, over real sockets. */
+
 import assert from 'node:assert/strict'
 import { EventEmitter, once } from 'node:events'
 import { type TestContext, test } from 'node:test'
@@ -6,6 +7,8 @@ import { aService } from '../../../../test/support/cluster.ts'
 import { silentLog } from '../../../base/logging/log.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { drain } from '../../../base/slices.ts'
+import { ENTRY_POLICIES } from '../../../core/live/entry-policies.ts'
+import { Results } from '../../../core/live/results.ts'
 import { nodeHost } from '../../../host/node.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { IndexedKeyList } from '../../../model/kv/kv.ts'
@@ -14,9 +17,9 @@ import type { Reader } from '../../../wire/msgpack/msgpack.ts'
 import { METHOD_CODECS } from '../../../wire/rpc/methods.ts'
 import { NO_VALIDATOR, RESULT_BYTES_MAX } from '../../../wire/rpc/revalidation.ts'
 import { bindServerPort } from './accept.ts'
-import { ResultCache } from './conditional-reads.ts'
+import { ConditionalReads } from './conditional-reads.ts'
 import { type CallOptions, ConnectionLost, makePool } from './pool.ts'
-import { withSharedReads } from './shared-reads.ts'
+import { withSharedCalls } from './shared-calls.ts'
 import { Validators } from './validators.ts'
 
 interface Received {
@@ -62,7 +65,8 @@ async function open(t: TestContext) {
   const server = await openServer(t)
   const pool = makePool(host)
   t.after(() => pool.stop())
-  const shared = withSharedReads(pool, host)
+  const config = { defaultQueryTime: 300e9, maxQueryTime: 600e9 }
+  const shared = withSharedCalls(pool, { host, config, results: new Results() })
   const list = (args = {}, options: CallOptions = {}, to = server) =>
     shared.call(to.address, 'KVS.ListKeys', { Prefix: '', Seperator: '', ...args }, options)
   async function exchange(reply: IndexedKeyList, to = server) {
@@ -84,17 +88,16 @@ test('identical reads of one tick share an RPC, and its error', async (t) => {
   assert.equal(server.received.length, 0)
 })
 
-test('reads with other tokens, arguments or consistency, and blocking queries, do not', async (t) => {
+test('reads with other tokens, arguments or consistency, and blocking queries on other indexes, do not', async (t) => {
   const { server, list } = await open(t)
-  const blocking = { MinQueryIndex: 1 }
   const variants = [
     {},
     { Token: 'a' },
     { Token: 'b' },
     { Prefix: 'p' },
     { RequireConsistent: true },
-    blocking,
-    blocking,
+    { MinQueryIndex: 1 },
+    { MinQueryIndex: 2 },
   ]
   const reads = variants.map((args) => list(args))
   for (const n of variants.keys()) (await server.next()).resolve(replyOf([`${n}`]))
@@ -214,7 +217,8 @@ test('the instances of a large service are not sent again, and are compared in s
 })
 
 test('one-time keys are not admitted, and displace nothing', () => {
-  const cache = new ResultCache({ entriesMax: 2, bytesMax: 1000, entryBytes: 0, whenFull: 'evict' })
+  const conditional = { ...ENTRY_POLICIES.conditional, entriesMax: 2 }
+  const cache = new ConditionalReads(new Results({ policies: { ...ENTRY_POLICIES, conditional } }))
   assert.equal(cache.conditionFor('hot'), undefined)
   const header = { Error: '', Seq: 1, ServiceMethod: 'KVS.ListKeys', Validator: 'v' }
   cache.conditionFor('hot')!.replyOf(header, {}, 1)
@@ -223,7 +227,7 @@ test('one-time keys are not admitted, and displace nothing', () => {
 })
 
 test('equal results of different reads share their data, until the last one is replaced', () => {
-  const cache = new ResultCache()
+  const cache = new ConditionalReads(new Results())
   const read = (key: string, Validator: string) => {
     const condition = cache.conditionFor(key) ?? cache.conditionFor(key)!
     const header = { Error: '', Seq: 1, ServiceMethod: 'KVS.ListKeys', Validator }

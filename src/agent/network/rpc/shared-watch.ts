@@ -1,6 +1,6 @@
 /**
  * Lets identical blocking queries wait on one RPC, so that a change is sent and decoded twice at most, however many
- * applications watch it. Like shared-reads.ts, it sits below retries, rate limits and metrics.
+ * applications watch it.
  *
  * The reply to an RPC in flight may be older than a write or a revocation that preceded a later caller. The later
  * callers therefore get the result of one further read, which does not block.
@@ -9,43 +9,18 @@
 import { type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
-import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions } from '../../../model/query.ts'
-import { waitMsOf } from '../../../model/query.ts'
-import type { Args, Method, Reply } from '../../../model/rpc.ts'
+import type { Args, Method } from '../../../model/rpc.ts'
 import { WatchAge } from '../../../model/watch-age.ts'
-import type { RuntimeConfig } from '../../config/runtime.ts'
 import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
 
-/** Longer queries are not shared, so that no copy of their arguments is held. */
-const KEY_LENGTH_MAX = 2_048
-
-export interface SharedWatchesDeps {
+/** What the watches of one pool have in common. */
+export interface SharedWatches {
   host: Pick<Host, 'now' | 'wake' | 'scheduler'>
-  config: Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime'>
-}
-
-/** Callers share the reply, and must not modify it. */
-export function withSharedWatches(pool: Pick<Pool, 'call'>, { host, config }: SharedWatchesDeps): Pick<Pool, 'call'> {
-  const shared: Shared = { pool, host, watches: new Map() }
-  return {
-    call<M extends Method>(address: string, method: M, args: Args<M>, options: CallOptions = {}) {
-      const { MinQueryIndex } = args as QueryOptions
-      if (!MinQueryIndex || !traitsOf(method).isShareable || options.signal?.aborted)
-        return pool.call(address, method, args, options)
-      const key = `${address} ${method} ${options.age !== undefined} ${JSON.stringify({ ...args, MaxQueryTime: undefined })}`
-      if (key.length > KEY_LENGTH_MAX) return pool.call(address, method, args, options)
-      const waitMs = waitMsOf(args as QueryOptions, config)
-      const watch = shared.watches.get(key) ?? new SharedWatch(shared, key, address, method)
-      return watch.join(args, options, host.now() + waitMs) as Promise<Reply<M>>
-    },
-  }
-}
-
-interface Shared {
   pool: Pick<Pool, 'call'>
-  host: SharedWatchesDeps['host']
-  watches: Map<string, SharedWatch>
+  /** For the reads that do not block, which can be shared in their turn. */
+  sharedCall: Pool['call']
+  byKey: Map<string, SharedWatch>
 }
 
 interface Waiter {
@@ -58,8 +33,8 @@ interface Waiter {
   resolve(reply: unknown): void
 }
 
-class SharedWatch {
-  readonly #shared: Shared
+export class SharedWatch {
+  readonly #shared: SharedWatches
   readonly #key: string
   readonly #address: string
   readonly #method: Method
@@ -69,12 +44,12 @@ class SharedWatch {
   /** Cancels the RPC in flight. */
   #rpc: Cancellation | undefined
 
-  constructor(shared: Shared, key: string, address: string, method: Method) {
+  constructor(shared: SharedWatches, key: string, address: string, method: Method) {
     this.#shared = shared
     this.#key = key
     this.#address = address
     this.#method = method
-    shared.watches.set(key, this)
+    shared.byKey.set(key, this)
   }
 
   join(args: Args<Method>, options: CallOptions, until: Instant): Promise<unknown> {
@@ -140,12 +115,12 @@ class SharedWatch {
   }
 
   #read({ args, options }: Waiter, own: CallOptions = { timeoutMs: options.timeoutMs }): Promise<unknown> {
+    const { pool, sharedCall } = this.#shared
+    const changed = (options: QueryOptions) => ({ ...args, ...options }) as Args<Method>
     // The server needs the caller's index to keep the reply's from falling below it.
-    const noWait = (args as QueryOptions).NoLowerIndex
-      ? { MaxQueryTime: NANOS_PER_MS }
-      : { MinQueryIndex: 0, MaxQueryTime: 0 }
-    const current = { ...args, ...noWait } as Args<Method>
-    return this.#shared.pool.call(this.#address, this.#method, current, own)
+    if ((args as QueryOptions).NoLowerIndex)
+      return pool.call(this.#address, this.#method, changed({ MaxQueryTime: NANOS_PER_MS }), own)
+    return sharedCall(this.#address, this.#method, changed({ MinQueryIndex: 0, MaxQueryTime: 0 }), own)
   }
 
   #remove(waiter: Waiter): void {
@@ -158,6 +133,6 @@ class SharedWatch {
   }
 
   #close(): void {
-    if (this.#shared.watches.get(this.#key) === this) this.#shared.watches.delete(this.#key)
+    if (this.#shared.byKey.get(this.#key) === this) this.#shared.byKey.delete(this.#key)
   }
 }

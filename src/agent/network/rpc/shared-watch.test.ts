@@ -1,10 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
+import { Results } from '../../../core/live/results.ts'
 import { withScheduler } from '../../../host/scheduler.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { CallOptions, Pool } from './pool.ts'
-import { withSharedWatches } from './shared-watches.ts'
+import { withSharedCalls } from './shared-calls.ts'
 
 const SECOND = 1e9
 const MANY = 50
@@ -27,7 +28,7 @@ function setUp() {
     return rpcs.at(-1)!.promise
   }
   const config = { defaultQueryTime: 300 * SECOND, maxQueryTime: 600 * SECOND }
-  const pool = withSharedWatches({ call } as Pick<Pool, 'call'>, { host, config })
+  const pool = withSharedCalls({ call } as Pick<Pool, 'call'>, { host, config, results: new Results() })
   const watch = (args: QueryOptions = {}, options?: CallOptions, address = 'a') =>
     pool.call(address, 'Catalog.ListServices', { MinQueryIndex: 5, ...args }, options)
   const watchMany = () => Array.from({ length: MANY }, () => watch())
@@ -43,6 +44,7 @@ test('identical queries share one RPC, and those that joined it get a result tha
   const [first, ...others] = watchMany()
   rpcs[0]!.resolve({ Index: 6 })
   assert.equal((await first!).Index, 6)
+  await tick()
   assert.equal(rpcs[1]!.args.MinQueryIndex, 0)
   rpcs[1]!.resolve({ Index: 7 })
   assert.deepEqual([...new Set((await Promise.all(others)).map(({ Index }) => Index))], [7])
@@ -70,6 +72,7 @@ test('each query waits for its own time', async () => {
   const { rpcs, timers, watch, advanceTo } = setUp()
   const [first, shorter, longer] = [10, 4, 30].map((seconds) => watch({ MaxQueryTime: seconds * SECOND }))
   advanceTo(4_000)
+  await tick()
   assert.equal(rpcs[1]!.args.MinQueryIndex, 0)
   rpcs[1]!.resolve({ Index: 5 })
   await shorter
@@ -86,7 +89,7 @@ test('a reply that comes early without a higher index ends all waits', async () 
   const { rpcs, watchMany } = setUp()
   const all = Promise.all(watchMany())
   rpcs[0]!.resolve({ Index: 5 })
-  await tick()
+  while (rpcs.length < 2) await tick()
   rpcs[1]!.resolve({ Index: 5 })
   assert.equal((await all).length, MANY)
 })
