@@ -17,7 +17,7 @@ export const FULL_ONLY: readonly string[] = [
   // Docker and Podman. test/e2e/cli/containers.test.ts stays in the gate.
   'test/system/containers',
   'test/interop/cli/containers.test.ts',
-  // Traefik. src/cli/containers/core/traefik.test.ts stays in the gate.
+  // Traefik. src/tools/containers/core/traefik.test.ts stays in the gate.
   'test/interop/containers',
 
   // Real processes in real time. test/sim/walk.test.ts stays in the gate.
@@ -53,7 +53,7 @@ export const FULL_ONLY: readonly string[] = [
   // test/sim/replica-comparison.test.ts stays in the gate.
   'test/system/sim/replicas.test.ts',
   'test/system/storage/replicas.test.ts',
-  // Every reason for a DNS answer, on real agents. src/cli/doctor/name.test.ts stays in the gate.
+  // Every reason for a DNS answer, on real agents. src/tools/doctor/name.test.ts stays in the gate.
   'test/e2e/cli/doctor-name.test.ts',
   'test/interop/agent/doctor-name.test.ts',
   // Each trouble needs a cluster of its own. In the gate, the walk runs doctor.
@@ -64,7 +64,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/tls/enrollment.test.ts',
   'test/interop/tls/auto-encrypt.test.ts',
 
-  // test/e2e/cli/apply-property.test.ts and the tests of src/cli/apply stay in the gate.
+  // test/e2e/cli/apply-property.test.ts and the tests of src/tools/apply stay in the gate.
   'test/e2e/cli/apply.test.ts',
   'test/system/apply',
 

@@ -27,7 +27,7 @@ export const LONG_FILES: readonly string[] = [
   'test/e2e/cli/everyday.test.ts',
   'test/e2e/cli/snapshot-serve.test.ts',
   'test/e2e/cli/rehearse.test.ts',
-  'src/cli/apply/core/order.test.ts',
+  'src/tools/apply/core/order.test.ts',
   'test/e2e/cli/apply.test.ts',
   'test/e2e/cli/apply-property.test.ts',
   'test/sim/kv-history.test.ts',

@@ -42,7 +42,7 @@ test('only the files without a pass run again, and an earlier failure stays visi
 })
 
 test('the runner and the verdict add up the parts', () => {
-  const [first, second] = ['src/base/text/controls.test.ts', 'src/cli/take-over/unit-file.test.ts']
+  const [first, second] = ['src/base/text/controls.test.ts', 'src/tools/take-over/unit-file.test.ts']
   const path = newRecord()
   const results = mkdtempSync(join(folder, 'results-'))
   const { NODE_TEST_CONTEXT: _, ...inherited } = process.env

@@ -6,11 +6,11 @@ import { test } from 'node:test'
 import { type AnyNode, parse } from 'acorn'
 import { AGENT_FLAGS } from '../../src/agent/config/input/flags.ts'
 import { CONFIG_SHAPE, KEYS } from '../../src/agent/config/keys.ts'
-import { FAILURES } from '../../src/cli/doctor/checks/log.ts'
-import { BACKUP } from '../../src/cli/doctor/wording.ts'
 import { readManual } from '../../src/cli/manual/pages.ts'
 import { sectionText } from '../../src/cli/manual/sections.ts'
 import { TABLE } from '../../src/cli/table.ts'
+import { FAILURES } from '../../src/tools/doctor/checks/log.ts'
+import { BACKUP } from '../../src/tools/doctor/wording.ts'
 import { readPage } from '../support/pages.ts'
 import { ROOT } from '../support/process.ts'
 
@@ -21,7 +21,7 @@ const sourceOf = (pattern: string) =>
     .join('\n')
 
 test('every page and section that a finding names exists', () => {
-  const links = [...sourceOf('src/cli/doctor/**/*.ts').matchAll(/'([\w/-]+\.md)(?:#([\w-]+))?'/g)]
+  const links = [...sourceOf('src/tools/doctor/**/*.ts').matchAll(/'([\w/-]+\.md)(?:#([\w-]+))?'/g)]
   assert.ok(links.length > 50)
   const manual = readManual()
   const broken = links.filter(
@@ -35,7 +35,7 @@ test('every page and section that a finding names exists', () => {
 
 test('the reference lists every check', () => {
   const names = Array.from(
-    sourceOf('src/cli/doctor/{checks/*,local*}.ts').matchAll(/Check: '([\w-]+)'/g),
+    sourceOf('src/tools/doctor/{checks/*,local*}.ts').matchAll(/Check: '([\w-]+)'/g),
     ([, name]) => name,
   )
   assert.ok(names.length > 30)
@@ -77,7 +77,7 @@ function textOf(node: AnyNode | undefined): string | undefined {
   return node.object.name === 'BACKUP' ? BACKUP[node.property.name as keyof typeof BACKUP] : undefined
 }
 
-const TEXTS = globSync(['src/cli/doctor/**/*.ts', 'src/model/cluster/{join-remedy,set-aside}.ts'], { cwd: ROOT })
+const TEXTS = globSync(['src/tools/doctor/**/*.ts', 'src/model/cluster/{join-remedy,set-aside}.ts'], { cwd: ROOT })
   .filter((file) => !file.endsWith('.test.ts'))
   .flatMap((file) => [
     ...textsIn(parse(stripTypeScriptTypes(readPage(file)), { ecmaVersion: 'latest', sourceType: 'module' })),

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { UiService } from '../../src/api/index.ts'
-import { readStatus } from '../../src/cli/doctor/status/status.ts'
+import { readStatus } from '../../src/tools/doctor/status/status.ts'
 import { sampled } from '../support/gate.ts'
 import { Datacenter, ROOT, runIn } from './agents/datacenter.ts'
 import { clientOf, runDoctor, type Send } from './agents/doctor.ts'

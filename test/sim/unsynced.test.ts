@@ -1,7 +1,7 @@
 /** Whole agents: what an agent that cannot sync knows to be bad leaves discovery, and nothing else does. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readUnsynced } from '../../src/cli/doctor/status/unsynced.ts'
+import { readUnsynced } from '../../src/tools/doctor/status/unsynced.ts'
 import { clientOf, runDoctor } from './agents/doctor.ts'
 import { inCluster } from './agents/unsynced-cluster.ts'
 

@@ -1,7 +1,7 @@
 /** What the tests of `consul migrate rehearse` share: a small state with secrets, and the proof that it only reads. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import type { Verdict } from '../../src/cli/rehearse/verdict.ts'
+import type { Verdict } from '../../src/tools/rehearse/verdict.ts'
 import { ROOT_TOKEN, type Seen, type TestCluster } from './apply/cluster.ts'
 
 /** Part of every value, key and secret of the small state. */

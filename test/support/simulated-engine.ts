@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer, type ServerResponse } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import type { Inspection } from '../../src/cli/containers/core/container.ts'
+import type { Inspection } from '../../src/tools/containers/core/container.ts'
 
 export interface SimulatedContainer {
   labels: Record<string, string>

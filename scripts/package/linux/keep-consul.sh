@@ -4,7 +4,7 @@
 
 hold=/run/systemd/system/consul.service.d/proconsul-hold.conf
 watcher=proconsul-installation
-# See src/cli/as-user/program.ts.
+# See src/tools/as-user/program.ts.
 proconsul_mark=PROCONSUL_ASIDE_
 consul_mark=hashicorp/consul/command/agent
 

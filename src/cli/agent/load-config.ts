@@ -13,7 +13,7 @@ export function loadAgentConfig(
   disk?: ConfigDisk,
 ): LoadedConfig {
   const introToken = env.CONSUL_INTRO_TOKEN
-  // Consul ignores this variable, so one unit and one configuration serve both programs (cli/take-over).
+  // Consul ignores this variable, so one unit and one configuration serve both programs (tools/take-over).
   const dataDir = env.PROCONSUL_DATA_DIR
   return loadConfig({
     args,

@@ -7,7 +7,7 @@ export const START = './consul.cjs'
 export const ENTRIES = {
   main: 'src/cli/main.ts',
   signer: 'src/host/x509/signer.ts',
-  user: 'src/cli/as-user/helper.ts',
+  user: 'src/tools/as-user/helper.ts',
   watchdog: 'src/host/process/watchdog.ts',
   worker: 'src/agent/server/workers/entry.ts',
 } as const

@@ -1,8 +1,8 @@
 /** `consul help`, on the real manual. test/system/packages runs it from the packages. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { formatReport, reportOf } from '../../tools/doctor/report.ts'
 import { run } from '../canned.suite.ts'
-import { formatReport, reportOf } from '../doctor/report.ts'
 import { readManual } from '../manual/pages.ts'
 import { render } from '../manual/render.ts'
 import { partsOf, sectionText } from '../manual/sections.ts'

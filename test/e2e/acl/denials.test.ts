@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import type { AclDenials, AclToken } from '../../../src/api/index.ts'
-import type { Report } from '../../../src/cli/doctor/report.ts'
+import type { Report } from '../../../src/tools/doctor/report.ts'
 import { grpcApi } from '../../support/grpc-api.ts'
 import { runCommand } from '../../support/process.ts'
 import { startWorkerServer } from '../../support/read-workers.ts'

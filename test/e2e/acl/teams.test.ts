@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { encodeInventory, headKey, NO_INVENTORY } from '../../../src/cli/apply/core/inventory.ts'
+import { encodeInventory, headKey, NO_INVENTORY } from '../../../src/tools/apply/core/inventory.ts'
 import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, type SecuredAgent, secured } from '../../support/secured.ts'
 

@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { seededRandom } from '../../../src/base/random.ts'
 import { run } from '../../../src/cli/canned.suite.ts'
-import type { Report } from '../../../src/cli/doctor/report.ts'
 import { type Agent, startAgent } from '../../../src/index.ts'
+import type { Report } from '../../../src/tools/doctor/report.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'doctor-files-'))
 const write = (text: string) => writeFileSync(join(folder, 'agent.hcl'), text)

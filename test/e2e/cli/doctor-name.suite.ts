@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { delimiter, dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { connect } from '../../../src/api/index.ts'
-import { explainName, type NameOptions, type NameReport } from '../../../src/cli/doctor/name.ts'
+import { explainName, type NameOptions, type NameReport } from '../../../src/tools/doctor/name.ts'
 import { MANAGEMENT, type SecuredAgent } from '../../support/secured.ts'
 
 /** Stands for the host's resolver, and gives NXDOMAIN for every name. */

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type Consul, connect } from '../../../src/api/index.ts'
 import { run } from '../../../src/cli/canned.suite.ts'
-import { explainName, formatExplanation } from '../../../src/cli/doctor/name.ts'
+import { explainName, formatExplanation } from '../../../src/tools/doctor/name.ts'
 import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
 import { startPlainResolver } from './doctor-name.suite.ts'
 

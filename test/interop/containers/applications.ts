@@ -4,7 +4,7 @@
  */
 
 import { type Random, seededRandom } from '../../../src/base/random.ts'
-import type { Inspection } from '../../../src/cli/containers/core/container.ts'
+import type { Inspection } from '../../../src/tools/containers/core/container.ts'
 import type { SimulatedContainer } from '../../support/simulated-engine.ts'
 
 /** Traefik's Docker provider is told to skip the containers that have it. */

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
 import { isDeepStrictEqual } from 'node:util'
-import type { ListedContainer } from '../../../src/cli/containers/core/listing.ts'
+import type { ListedContainer } from '../../../src/tools/containers/core/listing.ts'
 import { freePort } from '../../support/envoy.ts'
 import { Launched } from '../../support/launch.ts'
 import { type AgentProcess, CONSUL, httpRequest, runCommand, startAgentProcess } from '../../support/process.ts'

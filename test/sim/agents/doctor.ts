@@ -1,11 +1,11 @@
 /** Runs `consul doctor` against an agent's HTTP API as from another machine, on any clock. */
 import { type Consul, makeConsul } from '../../../src/api/consul.ts'
 import type { ApiResponse } from '../../../src/api/transport/client.ts'
-import type { Clock } from '../../../src/cli/doctor/clock.ts'
-import { conclude } from '../../../src/cli/doctor/conclude.ts'
-import { contactAgent, gatherFacts } from '../../../src/cli/doctor/gather.ts'
-import { type Report, reportOf } from '../../../src/cli/doctor/report.ts'
-import { Reads } from '../../../src/cli/doctor/status/read.ts'
+import type { Clock } from '../../../src/tools/doctor/clock.ts'
+import { conclude } from '../../../src/tools/doctor/conclude.ts'
+import { contactAgent, gatherFacts } from '../../../src/tools/doctor/gather.ts'
+import { type Report, reportOf } from '../../../src/tools/doctor/report.ts'
+import { Reads } from '../../../src/tools/doctor/status/read.ts'
 
 export type Send = (method: string, path: string, body: string) => Promise<Pick<ApiResponse, 'status' | 'body'>>
 

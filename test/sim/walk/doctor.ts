@@ -1,5 +1,5 @@
 /** `consul doctor` must agree with the model: it finds what the judges find, and otherwise only what the plan has done. */
-import type { Finding } from '../../../src/cli/doctor/finding.ts'
+import type { Finding } from '../../../src/tools/doctor/finding.ts'
 import { runDoctor } from '../agents/doctor.ts'
 import { isReceiverDown } from './features/notifications.ts'
 import type { Agent } from './model.ts'

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { debianPackageOf } from '../../../scripts/package/deb.ts'
 import { serviceFiles } from '../../../scripts/package/linux/description.ts'
-import { PROCONSUL_MARK } from '../../../src/cli/as-user/program.ts'
+import { PROCONSUL_MARK } from '../../../src/tools/as-user/program.ts'
 import { CONSUL, ROOT } from '../../support/process.ts'
 import { PROGRAMS } from '../../support/programs.ts'
 

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { debianPackageOf } from '../../../scripts/package/deb.ts'
 import { serviceFiles, source } from '../../../scripts/package/linux/description.ts'
-import { PROCONSUL_MARK } from '../../../src/cli/as-user/program.ts'
+import { PROCONSUL_MARK } from '../../../src/tools/as-user/program.ts'
 import { testInIsolatedRoot } from './isolated-root.ts'
 
 /** As much of the take-over as the scripts use: Consul has run if its database is newer than the settings. */

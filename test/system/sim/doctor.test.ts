@@ -1,8 +1,8 @@
 /** `consul doctor` on simulated agents: it finds nothing, then names the cause of a trouble, and finds nothing after its cure. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { readStatus } from '../../../src/cli/doctor/status/status.ts'
 import { World } from '../../../src/sim/world.ts'
+import { readStatus } from '../../../src/tools/doctor/status/status.ts'
 import { clientOf, runDoctor } from '../../sim/agents/doctor.ts'
 import { bodyOf, Machine } from '../../sim/agents/machine.ts'
 import { IpNetwork } from '../../sim/agents/network.ts'

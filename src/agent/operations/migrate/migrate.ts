@@ -55,7 +55,7 @@ export interface MigrateOptions {
   to: string
   /** Allows `to` to be a subdirectory of `from`. */
   nested?: boolean | undefined
-  /** Root has checked both directories, and keeps all other processes out of the new one (cli/migrate/as-root.ts). */
+  /** Root has checked both directories, and keeps all other processes out of the new one (tools/migrate/as-root.ts). */
   isPrivate?: boolean
   log: Log
   progress(now: Progress): void

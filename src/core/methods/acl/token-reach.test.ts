@@ -8,7 +8,6 @@ import { tokenWith } from '../../../../test/support/authorizers.ts'
 import { makeCluster } from '../../../../test/support/cluster.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { drain } from '../../../base/slices.ts'
-import { teamRoles } from '../../../cli/teams/roles.ts'
 import {
   type AclToken,
   aclAuthMethod,
@@ -22,6 +21,7 @@ import { ConsulError } from '../../../model/errors.ts'
 import { withDefaults } from '../../../model/fields.ts'
 import type { Method } from '../../../model/rpc.ts'
 import { msOf, timeOf } from '../../../model/time.ts'
+import { teamRoles } from '../../../tools/teams/roles.ts'
 import { makeCompiler } from '../../acl/compile.ts'
 import { tokenWithCurrentLinks } from '../../store/acl/acl-reads.ts'
 

@@ -1,8 +1,8 @@
 /** Take-overs of unusual units and clusters, and those that must be refused while Consul still runs. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { runningAgents } from '../../../../src/cli/take-over/processes.ts'
 import { findProcessWithOpenFile } from '../../../../src/host/consul-data/in-use.ts'
+import { runningAgents } from '../../../../src/tools/take-over/processes.ts'
 import { HASHICORP_PACKAGE, PACKAGE_FILE, ZIP_IN_USR_LOCAL as ZIP } from '../layouts/index.ts'
 import { systemdUnavailable } from '../systemd-machine.ts'
 import { INSTALL, LOCAL, OVERRIDE, openScene, PACKAGE, PEER, type Scene, until } from './scene.ts'

@@ -1,7 +1,7 @@
 /** What the agent's user does with its processes gives it nothing in a take-over, and a dry run changes nothing. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { directive } from '../../../../src/cli/take-over/unit-file.ts'
+import { directive } from '../../../../src/tools/take-over/unit-file.ts'
 import { ZIP_IN_USR_LOCAL as ZIP } from '../layouts/index.ts'
 import { systemdUnavailable } from '../systemd-machine.ts'
 import { INSTALL, LOCAL, OVERRIDE, openScene, type Scene, until } from './scene.ts'
