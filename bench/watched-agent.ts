@@ -12,7 +12,7 @@ export interface Agent extends ReadyAgent {
 
 /** @param flags additional agent flags */
 export async function start(folder: string, ports: number[], flags: string[] = []): Promise<Agent> {
-  const program = ['--import', join(import.meta.dirname, 'stalls.ts'), join(ROOT, 'src/cli/main.ts')]
+  const program = ['--import', join(import.meta.dirname, 'stalls.ts'), join(ROOT, 'src/main/main.ts')]
   const args = ['-server', '-bootstrap', `-data-dir=${folder}`, '-node=bench', ...flags]
   const launched = await startOnPorts([process.execPath, ...program], args, ports)
   const { child } = launched

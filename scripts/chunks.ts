@@ -1,5 +1,5 @@
 /**
- * Turns the ES modules into which esbuild has split the command into functions for src/cli/built/loader.ts. Node.js can
+ * Turns the ES modules into which esbuild has split the command into functions for src/main/built/loader.ts. Node.js can
  * give no code cache to an ES module, and takes much longer to load hundreds of them.
  *
  * An import becomes a constant, so that a call across chunks costs no more than one within a chunk. That is correct
@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { type Metafile, type OutputFile, transform } from 'esbuild'
-import { LAZY_PREFIX } from '../src/cli/built/names.ts'
+import { LAZY_PREFIX } from '../src/main/built/names.ts'
 
 /** The name of the loader's `Runtime` inside a chunk. */
 export const RUNTIME = '__runtime'

@@ -1,5 +1,5 @@
 /**
- * Builds the command: a small script (src/cli/built/start.ts), a pack of the chunks into which dynamic imports split
+ * Builds the command: a small script (src/main/built/start.ts), a pack of the chunks into which dynamic imports split
  * the program, and a pack of their V8 code caches for this platform, recorded after a warm-up run.
  */
 import { execFileSync } from 'node:child_process'
@@ -11,11 +11,11 @@ import { Script } from 'node:vm'
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
 import { MEMORY_SHARE } from '../src/agent/telemetry/memory.ts'
 import { messageOf } from '../src/base/message-of.ts'
-import { chunksFile, ENTRIES, START, sourcesMember } from '../src/cli/built/names.ts'
-import { encodePack } from '../src/cli/built/pack.ts'
-import type { Sources } from '../src/cli/built/stale.ts'
 import { NO_INSPECTOR_FLAG } from '../src/host/process/inspector.ts'
 import { DEPENDENCIES } from '../src/host/process/libraries.ts'
+import { chunksFile, ENTRIES, START, sourcesMember } from '../src/main/built/names.ts'
+import { encodePack } from '../src/main/built/pack.ts'
+import type { Sources } from '../src/main/built/stale.ts'
 import { chunkName, RUNTIME, toChunks } from './chunks.ts'
 import { withoutChecks } from './without-checks.ts'
 
@@ -179,7 +179,7 @@ export async function writeCommand(folder: string, members: ReadonlyMap<string, 
   await build({
     ...SCRIPT,
     format: 'cjs',
-    entryPoints: ['src/cli/built/start.ts'],
+    entryPoints: ['src/main/built/start.ts'],
     outfile: resolve(folder, START),
     define: { BUILD: JSON.stringify(hash) },
   })
@@ -200,7 +200,7 @@ function writeCodeCaches(folder: string, hash: string): void {
   }
 }
 
-const COMMAND_TABLE = 'src/cli/table.ts'
+const COMMAND_TABLE = 'src/main/table.ts'
 
 /**
  * Lists the sources of the main entry and of each command, by their chunks. Libraries are left out, since installing

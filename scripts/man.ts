@@ -5,7 +5,7 @@
 import { flagValueName } from '../src/base/go/flags.ts'
 import type { Command } from '../src/cli/command-types.ts'
 import { HTTP_FLAG_NAMES } from '../src/cli/http-flags.ts'
-import { TABLE } from '../src/cli/table.ts'
+import { TABLE } from '../src/main/table.ts'
 
 /** @returns the text of each page by file name */
 export async function manualPages(version: string): Promise<Record<string, string>> {

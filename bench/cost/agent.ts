@@ -41,7 +41,8 @@ export class ProbedAgent {
   constructor(name: string, checkout: string, configFile: string) {
     this.name = name
     const bundle = join(checkout, '.cache/command/consul.cjs')
-    const main = existsSync(bundle) ? bundle : join(checkout, 'src/cli/main.ts')
+    // The checkout may be of a commit that has the entry point in `cli`.
+    const main = [bundle, join(checkout, 'src/main/main.ts')].find(existsSync) ?? join(checkout, 'src/cli/main.ts')
     const args = [...AGENT_FLAGS, ...PROBE_FLAGS, main, 'agent', `-config-file=${configFile}`]
     this.#launched = new Launched(process.execPath, args, { channel: 'ipc', outputCharsMax: OUTPUT_CHARS_MAX })
     const { child, exited } = this.#launched

@@ -5,7 +5,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { TABLE } from '../../src/cli/table.ts'
+import { TABLE } from '../../src/main/table.ts'
 import { imageArchive } from './image/archive.ts'
 import { systemMembers } from './image/system.ts'
 import { licences } from './licences.ts'

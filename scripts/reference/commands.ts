@@ -3,7 +3,7 @@ import { AGENT_FLAGS } from '../../src/agent/config/input/flags.ts'
 import { COMMAND_GROUPS } from '../../src/cli/command-groups.ts'
 import type { Command, Flag } from '../../src/cli/command-types.ts'
 import { ALL_HTTP_FLAGS, CLIENT_FLAGS } from '../../src/cli/http-flags.ts'
-import { TABLE } from '../../src/cli/table.ts'
+import { TABLE } from '../../src/main/table.ts'
 import { anchor, byName, code, codes, escaped, grouped, type Page, page, pageEnd, table } from './markdown.ts'
 
 /** A command is listed under the first subject that matches. */

@@ -142,7 +142,7 @@ export const LONG_FILES: readonly string[] = [
   'src/agent/reads/views/views.test.ts',
   'src/agent/server/workers/state-copy.test.ts',
   'src/cli/commands/lock.test.ts',
-  'src/cli/launcher.test.ts',
+  'src/main/launcher.test.ts',
   'src/core/methods/authorized.test.ts',
   'src/core/methods/catalog/large-lists.test.ts',
   'src/core/methods/catalog/repetition-limits.test.ts',

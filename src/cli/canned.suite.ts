@@ -3,8 +3,8 @@ import type { IncomingMessage, Server } from 'node:http'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { after } from 'node:test'
+import { main } from '../main/main.ts'
 import type { Io } from './command.ts'
-import { main } from './main.ts'
 
 export interface RunResult {
   code: number

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { TABLE } from '../main/table.ts'
 import { cannedAgent, run } from './canned.suite.ts'
 import { lostArgumentError, NEEDS_VALUE, WITHOUT_ARGUMENTS } from './lost-arguments.ts'
-import { TABLE } from './table.ts'
 
 const agent = await cannedAgent({})
 const load = async (name: string) => (await TABLE[name]!.module()).commands[name]!

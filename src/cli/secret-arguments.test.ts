@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { TABLE } from '../main/table.ts'
 import { SECRET_FLAGS, withoutSecrets } from './secret-arguments.ts'
-import { TABLE } from './table.ts'
 
 test('secrets are hidden in every spelling, and other words stay', () => {
   for (const line of [

@@ -80,7 +80,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'wire/json',
     'base',
     'model',
-    'cli/table.ts',
+    'main/table.ts',
     'tools/migrate/rollback',
     'tools/migrate/queries.ts',
   ],
@@ -166,7 +166,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   ],
   'tools/doctor/command.ts': ['cli', 'tools/doctor', 'client', 'base'],
   /** The command table, which loads commands on demand. */
-  'cli/table.ts': [
+  'main/table.ts': [
     'cli',
     'tools/apply',
     'tools/containers',
@@ -179,7 +179,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'tools/doctor/command.ts',
   ],
   /** The entry point and the loader of the built command. */
-  'cli/built': ['cli', 'host', 'base'],
+  'main/built': ['cli', 'host', 'base'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],
 }
 

@@ -1,7 +1,7 @@
 /** npm links only the man pages that package.json lists. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { TABLE } from '../../src/cli/table.ts'
+import { TABLE } from '../../src/main/table.ts'
 import { readPage } from '../support/pages.ts'
 
 test('package.json lists the man page of every command', () => {

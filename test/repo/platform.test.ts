@@ -8,7 +8,7 @@ const SRC = resolve(import.meta.dirname, '../../src')
 
 const RULES: [use: string, pattern: RegExp, exceptions?: string[]][] = [
   // The name of a code cache contains the platform.
-  ['the flags in os.ts', /process\.platform|import \{[^}]*\bplatform\b[^}]*\} from 'node:os'/, ['cli/built/names.ts']],
+  ['the flags in os.ts', /process\.platform|import \{[^}]*\bplatform\b[^}]*\} from 'node:os'/, ['main/built/names.ts']],
   ['a Command with `shell`', /['"`]\/bin\/sh|['"`]cmd(\.exe)?['"`], *\[/],
   ['killTree', /\bkill\([^)]*-\s*(\w+\.)?pid/],
   // Orphans are reaped only by PID 1 on Linux.

@@ -7,7 +7,7 @@ import { test } from 'node:test'
 const SRC = resolve(import.meta.dirname, '../../src')
 const AGENT = [
   '{agent,base,core,host,model,serve,wire}/**/*.ts',
-  'cli/{agent,built}/*.ts',
+  '{cli/agent,main/built}/*.ts',
   'cli/{commands/agent,output-queue}.ts',
 ]
 const SYNC_CALL = /\b\w+Sync\b[^;=]*?\}( from | = process\.getBuiltinModule\()'node:(fs|child_process)'|\bfs\.\w+Sync\b/
@@ -22,7 +22,7 @@ const ALLOWED = {
   'only before the agent runs': [
     'agent/config/input/files.ts',
     'cli/agent/early-addresses.ts',
-    'cli/built/stale.ts',
+    'main/built/stale.ts',
     'host/consul-data/bolt-file.ts',
     'host/consul-data/in-use.ts',
     'host/consul-data/process-files.ts',
@@ -55,7 +55,7 @@ const ALLOWED = {
     'host/workers/sockets.ts',
   ],
   'only the disk of the system or of the program': [
-    'cli/built/pack.ts',
+    'main/built/pack.ts',
     'host/net/resolver-files.ts',
     'host/process/platform/kill.ts',
     'host/workers/thread.ts',

@@ -1,12 +1,12 @@
 /** `consul help`, on the real manual. test/system/packages runs it from the packages. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { TABLE } from '../../main/table.ts'
 import { formatReport, reportOf } from '../../tools/doctor/report.ts'
 import { run } from '../canned.suite.ts'
 import { readManual } from '../manual/pages.ts'
 import { render } from '../manual/render.ts'
 import { partsOf, sectionText } from '../manual/sections.ts'
-import { TABLE } from '../table.ts'
 
 async function help(...words: string[]): Promise<string> {
   const { code, out, err } = await run(['help', ...words])

@@ -9,7 +9,7 @@ import type { Millis } from '../../base/text/units.ts'
 import { settledWithin } from '../sleep.ts'
 import { HangWatch, SYSTEM_CLOCK } from './hang-watch.ts'
 
-// Not an `import`: every command loads this module (see cli/main.ts).
+// Not an `import`: every command loads this module (see main/main.ts).
 const { write } = process.getBuiltinModule('node:fs')
 
 /** How long an exit or a reload waits for a log. */

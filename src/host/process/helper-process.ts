@@ -1,5 +1,5 @@
 /**
- * Helper processes are further runs of this program, selected by their first argument. In a build, cli/built/start.ts
+ * Helper processes are further runs of this program, selected by their first argument. In a build, main/built/start.ts
  * loads the helper's module; from the source, that module is the script.
  */
 import { existsSync } from 'node:fs'

@@ -10,7 +10,7 @@ import { loadFfi } from './ffi.ts'
 import { ownDescriptors } from './own-descriptors.ts'
 import { isLinux, isWindows } from './platform/os.ts'
 
-// Not an `import`: every command loads this module (see cli/main.ts).
+// Not an `import`: every command loads this module (see main/main.ts).
 const fs = process.getBuiltinModule('node:fs')
 
 /** The signals that stay ignored, as they do in a Go program. Their numbers are those of Linux. */

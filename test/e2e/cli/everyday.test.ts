@@ -5,7 +5,7 @@ import { after, before, test } from 'node:test'
 import { type Consul, connect } from '../../../src/api/index.ts'
 import { cannedAgent, run } from '../../../src/cli/canned.suite.ts'
 import type { Io } from '../../../src/cli/command.ts'
-import { main } from '../../../src/cli/main.ts'
+import { main } from '../../../src/main/main.ts'
 import { type AgentProcess, freePorts, startAgentProcess } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
 

@@ -195,7 +195,7 @@ for (const kind of ['ours', '1.16.4'] as const) {
       const { id, port, token } = await mesh.register('supervised')
       const envoy = await startEnvoy({
         wrapper: [process.execPath, '--import=data:text/javascript,delete process.execve'],
-        command: join(ROOT, 'src/cli/main.ts'),
+        command: join(ROOT, 'src/main/main.ts'),
         args: [`-sidecar-for=${id}`, `-token=${token}`],
         env: mesh.client.env,
       })

@@ -14,7 +14,7 @@ import { PLANTED } from './planted.ts'
 const NODE_ARGS = [
   '--conditions=proconsul-source',
   `--import=${import.meta.resolve('./planted.ts')}`,
-  join(ROOT, 'src/cli/main.ts'),
+  join(ROOT, 'src/main/main.ts'),
 ]
 
 suite('a rehearsal against Consul 1.16.4', { skip: NO_CONSUL_1_16 }, () => {

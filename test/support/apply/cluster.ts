@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { buffer } from 'node:stream/consumers'
-import { main } from '../../../src/cli/main.ts'
+import { main } from '../../../src/main/main.ts'
 import { httpRequest, startAgentProcess } from '../process.ts'
 
 export const ROOT_TOKEN = '5c7b1c6e-9d0e-4f6b-8a53-0c1f6f1f9b11'

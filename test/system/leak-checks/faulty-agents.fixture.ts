@@ -39,7 +39,7 @@ function wrapConns(wrap: (conn: Conn) => void): (host: Host) => Host {
 
 const folder = mkdtempSync(join(tmpdir(), 'proconsul-faulty-'))
 const command = join(folder, 'consul')
-const program = [process.execPath, '--import', join(import.meta.dirname, 'faults.ts'), join(ROOT, 'src/cli/main.ts')]
+const program = [process.execPath, '--import', join(import.meta.dirname, 'faults.ts'), join(ROOT, 'src/main/main.ts')]
 writeFileSync(command, `#!/bin/sh\nexec ${program.map((word) => `'${word}'`).join(' ')} "$@"\n`, { mode: 0o755 })
 /** Started outside any test, so findings in its log fail the whole file. */
 const faulty = await startAgentProcess(['-dev'], { command, checked: true })

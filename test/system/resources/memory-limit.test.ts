@@ -84,7 +84,7 @@ test("a catalog that would outgrow V8's heap does not abort the server", { timeo
   const folder = tempFolder(t)
   const command = join(folder, 'small-heap')
   const node = `"${process.execPath}" --max-semi-space-size=1 --max-old-space-size=160`
-  writeFileSync(command, `#!/bin/sh\nexec ${node} "${ROOT}/src/cli/main.ts" "$@"\n`, { mode: 0o755 })
+  writeFileSync(command, `#!/bin/sh\nexec ${node} "${ROOT}/src/main/main.ts" "$@"\n`, { mode: 0o755 })
   const agent = await startAgentProcess([...SERVER, `-data-dir=${folder}/data`], { command })
   const register = (n: number, Status = 'passing') => {
     const Check = { CheckID: 'c', Name: 'c', Status, Output: String(n).padEnd(50_000, 'x') }

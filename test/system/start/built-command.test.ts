@@ -23,9 +23,9 @@ import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { after, before, suite, type TestContext, test } from 'node:test'
 import { buildCommand, NODE_FLAGS, writeCommand } from '../../../scripts/command.ts'
-import { chunksFile, codeCacheFile, sourcesMember } from '../../../src/cli/built/names.ts'
-import { packOnDisk } from '../../../src/cli/built/pack.ts'
-import type { Sources } from '../../../src/cli/built/stale.ts'
+import { chunksFile, codeCacheFile, sourcesMember } from '../../../src/main/built/names.ts'
+import { packOnDisk } from '../../../src/main/built/pack.ts'
+import type { Sources } from '../../../src/main/built/stale.ts'
 import { launchAgent } from '../../support/launch.ts'
 import { freePorts, portFlags } from '../../support/ports.ts'
 import { ROOT, runCommand } from '../../support/process.ts'
@@ -244,8 +244,8 @@ suite('the real command', () => {
 
   test('every chunk can be evaluated, and has no undefined export', () => {
     const script = `
-      const { makeLoader } = require('${ROOT}/src/cli/built/loader.ts')
-      const chunks = require('${ROOT}/src/cli/built/pack.ts').packOnDisk(fs.globSync('${folder}/*.chunks')[0])
+      const { makeLoader } = require('${ROOT}/src/main/built/loader.ts')
+      const chunks = require('${ROOT}/src/main/built/pack.ts').packOnDisk(fs.globSync('${folder}/*.chunks')[0])
       const { load } = makeLoader({ filename: '${folder}/consul.cjs', chunks, cache: { read() {} }, require })
       // The client's helpers are left out on purpose.
       for (const chunk of chunks.names().filter((name) => !name.startsWith('helpers-')))

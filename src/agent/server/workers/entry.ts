@@ -1,6 +1,6 @@
 /**
  * The script that a read worker runs. In a bundled build `import.meta.url` is the program's entry point, which loads
- * this module in a worker thread (cli/built/start.ts).
+ * this module in a worker thread (main/built/start.ts).
  */
 import { joinParent } from '../../../host/workers/thread.ts'
 import type { WorkerData } from './protocol.ts'

@@ -1,8 +1,8 @@
 /** Command resolution, help and version output, and the streams they are printed to. */
 import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
-import { run } from './canned.suite.ts'
-import type { Command } from './command.ts'
+import { run } from '../cli/canned.suite.ts'
+import type { Command } from '../cli/command.ts'
 import { parseInvocation } from './main.ts'
 import { TABLE } from './table.ts'
 

@@ -5,7 +5,7 @@
  */
 import { withholdDescriptor } from '../../host/process/own-descriptors.ts'
 
-// Not an `import`: every command loads this module (see cli/main.ts).
+// Not an `import`: every command loads this module (see main/main.ts).
 const { closeSync, openSync, readSync } = process.getBuiltinModule('node:fs')
 
 const HEADER_BYTES = 4

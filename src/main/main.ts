@@ -7,16 +7,16 @@
  * arguments of a child command, as in `consul lock backup mysqldump -h db`, are never taken for our own flags.
  */
 import { escapeControlsInLines } from '../base/text/controls.ts'
+import { type Command, fail, type Io } from '../cli/command.ts'
+import { type Output, type Outputs, queueOutputs } from '../cli/output-queue.ts'
+import { withoutSecrets } from '../cli/secret-arguments.ts'
+import { makeStatusLine } from '../cli/status-line.ts'
 import { inheritance, recordInheritance } from '../host/process/inheritance.ts'
 import { writeToWindowsConsole } from '../host/process/platform/console.ts'
 import { isLinux, isWindows } from '../host/process/platform/os.ts'
 import { ignoreSignals, UNUSED_SIGNALS } from '../host/process/platform/signals.ts'
 import { enlargeThreadPool } from '../host/process/thread-pool.ts'
 import { tuneV8AfterStart } from '../host/process/v8-flags.ts'
-import { type Command, fail, type Io } from './command.ts'
-import { type Output, type Outputs, queueOutputs } from './output-queue.ts'
-import { withoutSecrets } from './secret-arguments.ts'
-import { makeStatusLine } from './status-line.ts'
 import { TABLE } from './table.ts'
 
 // Not an `import`: importing a builtin module initializes all its exports, which for node:fs costs a tenth of the run
@@ -78,11 +78,11 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
   if (isHelpOfCommand) return main([...invocation.argv, '-help'], io)
   const ownWords = await withoutChildCommand(argv, invocation)
   const autocomplete = autocompleteAction(ownWords)
-  if (autocomplete !== undefined) return (await import('./completion/install.ts')).setUpShells(io, autocomplete)
+  if (autocomplete !== undefined) return (await import('../cli/completion/install.ts')).setUpShells(io, autocomplete)
   if (invocation.version) return (await load('version')).run(io, [], async () => 1)
   const entry = Object.hasOwn(TABLE, invocation.name)
   if (!entry) {
-    const { usage } = await import('./help.ts')
+    const { usage } = await import('../cli/help.ts')
     const isHelpRequest = invocation.help && invocation.name === ''
     const print = isHelpRequest ? io.out : io.err
     print(usage(TABLE))
@@ -90,7 +90,7 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
     return isHelpRequest ? 0 : NOT_FOUND
   }
   const command = await load(invocation.name)
-  const help = async () => (await import('./help.ts')).commandHelp(invocation.name, command, TABLE)
+  const help = async () => (await import('../cli/help.ts')).commandHelp(invocation.name, command, TABLE)
   if (parseInvocation(ownWords).help) {
     io.out(await help())
     return 0
@@ -102,13 +102,17 @@ export async function main(argv: readonly string[], io: Io): Promise<number> {
     return fail(io, await help())
   }
   if (invocation.name === 'help' && invocation.argv.length === 0)
-    io.out((await import('./help.ts')).commandsByTask(TABLE))
+    io.out((await import('../cli/help.ts')).commandsByTask(TABLE))
   // The agent checks its own flags, and must start quickly.
   if (invocation.name !== 'agent' && invocation.argv.length > 0) {
-    const problem = (await import('./lost-arguments.ts')).lostArgumentError(invocation.name, command, invocation.argv)
+    const problem = (await import('../cli/lost-arguments.ts')).lostArgumentError(
+      invocation.name,
+      command,
+      invocation.argv,
+    )
     if (problem !== undefined) return fail(io, problem)
     if (invocation.argv.some((word) => word.startsWith('-')))
-      (await import('./unused-flags.ts')).warnOfUnusedFlags(io, invocation.name, command, invocation.argv)
+      (await import('../cli/unused-flags.ts')).warnOfUnusedFlags(io, invocation.name, command, invocation.argv)
   }
   return command.run(io, invocation.argv, async () => {
     io.err(await help())
@@ -272,7 +276,7 @@ function restoreEnvironment(env: NodeJS.ProcessEnv): void {
 const SAVED_ENV_PREFIX = 'PROCONSUL_ASIDE_'
 
 async function complete(io: Io, line: string, argv: readonly string[]): Promise<number> {
-  const { runCompletion } = await import('./completion/run.ts')
+  const { runCompletion } = await import('../cli/completion/run.ts')
   return runCompletion(io, line, argv, { names: Object.keys(TABLE), load })
 }
 
@@ -293,7 +297,7 @@ export async function start(argv: string[]): Promise<number> {
   }
   if (isLinux && (argv[0] === 'agent' || isTight)) (await import('../host/process/heap-limit.ts')).correctHeapLimit()
   if (argv[0] === 'agent' && process.env.PROCONSUL_HANDOVER_FD !== undefined)
-    (await import('./agent-signals.ts')).holdSignals()
+    (await import('../cli/agent-signals.ts')).holdSignals()
   restoreEnvironment(process.env)
   if (process.env.PROCONSUL_ENVIRON !== undefined)
     (await import('../host/process/child-bytes.ts')).restoreNames(process.env)
@@ -303,7 +307,7 @@ export async function start(argv: string[]): Promise<number> {
     const line = process.env.COMP_LINE
     return line === undefined ? main(argv, io) : complete(io, line, argv)
   }
-  const { rawArguments } = await import('./raw-arguments.ts')
+  const { rawArguments } = await import('../cli/raw-arguments.ts')
   const { bytesFromText } = await import('../base/text/text.ts')
   const io = processIo(bytesFromText)
   let rawArgv: string[]

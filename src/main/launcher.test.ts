@@ -180,8 +180,8 @@ suite('selects Node.js', () => {
       assert.deepEqual([code, out], [1, ''])
       assert.match(err, /^consul: no usable Node\.js found: this needs Node\.js 26 /)
     }
-    mkdirSync(join(work, 'no-node/lib/node_modules/proconsul/src/cli'), { recursive: true })
-    writeFileSync(join(work, 'no-node/lib/node_modules/proconsul/src/cli/main.ts'), '')
+    mkdirSync(join(work, 'no-node/lib/node_modules/proconsul/src/main'), { recursive: true })
+    writeFileSync(join(work, 'no-node/lib/node_modules/proconsul/src/main/main.ts'), '')
     assert.match(run(bin, ['version'], { env: pathWith('v24.11.0') }).err, /npm ci.*\n.*Node\.js 26 /)
   })
 })
