@@ -2,7 +2,7 @@
  * Prometheus metrics provider for Envoy proxies, using Envoy's metric names and the labels that Consul configures. One
  * query fetches all stats of a kind; a label identifies each result.
  */
-import type { MetricsProvider, Series, Stat, StatsByName } from './provider.ts'
+import type { MetricsProvider, Series, Stat, StatsByName } from './types.ts'
 
 const PERIOD_S = 15 * 60
 const STEP_S = 15

@@ -2,7 +2,8 @@
 import { useEffect, useState } from 'preact/hooks'
 import { reasonOf } from '../agent.ts'
 import { usePreference } from '../session.ts'
-import { hasMetrics, metricsProvider, type Series, type Stat, type StatsByName } from './provider.ts'
+import { hasMetrics, metricsProvider } from './provider.ts'
+import type { Series, Stat, StatsByName } from './types.ts'
 
 export interface ServiceMetrics {
   series: Series

@@ -32,7 +32,7 @@ import { instanceLink, nodeLink, serviceLink } from './links.ts'
 import { ConditionStatus, LIST_PARAMETERS, MetaCard, PeerBadge, Search, useSearch } from './parts.tsx'
 import { useFailures } from './reads.ts'
 import { useMissingRule } from './rules.ts'
-import type { ServiceProps } from './service.tsx'
+import type { ServiceProps } from './service-props.ts'
 import { conditionOrStarting } from './starting.ts'
 import { useTexts } from './texts.ts'
 

@@ -21,13 +21,12 @@ import {
   Tabs,
   useCommonTexts,
 } from '../../components/kit/index.ts'
-import type { Live } from '../../live.ts'
 import { linkTo, type Route } from '../../router.ts'
 import { settings } from '../../settings.ts'
 import { Callers } from '../callers/index.tsx'
 import { useCallerTexts } from '../callers/texts.ts'
 import { HistoryLink } from '../history/link.tsx'
-import { SERVICE_TABS, type ServiceTabProps } from '../mesh/service-tabs.ts'
+import { SERVICE_TABS } from '../mesh/service-tabs.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
 import { DnsTab } from './dns.tsx'
 import { AbsentDrains } from './drains.tsx'
@@ -39,6 +38,7 @@ import { serviceLink } from './links.ts'
 import { HiddenNotice, ServiceBadges } from './parts.tsx'
 import { useFailures, useRead } from './reads.ts'
 import { useMissingRule } from './rules.ts'
+import type { ServiceProps, ServiceTabProps } from './service-props.ts'
 import { conditionOrStarting } from './starting.ts'
 import { useTexts } from './texts.ts'
 
@@ -58,13 +58,6 @@ type Tab = (typeof TABS)[number]
 
 /** The servers' own service, which is never part of the mesh. */
 const CONSUL = 'consul'
-
-export interface ServiceProps {
-  route: Route
-  name: string
-  peer: string | undefined
-  live: Live<Instance[]>
-}
 
 /** `services/NAME/TAB`, and `services/NAME/instances/NODE/ID/TAB` for an instance. */
 export default function Service({ route }: { route: Route }) {

@@ -27,10 +27,10 @@ import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
 import { AvailabilityStatus } from '../catalog/availability-status.tsx'
 import { serviceLink } from '../catalog/links.ts'
+import type { ServiceTabProps } from '../catalog/service-props.ts'
 import { availabilityOrStarting } from '../catalog/starting.ts'
 import { unshownOfLinked } from './gateway-fields.ts'
 import { Listeners } from './listeners.tsx'
-import type { ServiceTabProps } from './service-tabs.ts'
 import { useTexts } from './texts.ts'
 
 export default function GatewayServices(props: ServiceTabProps) {

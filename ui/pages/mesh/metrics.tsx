@@ -1,7 +1,7 @@
 /** Proxy metrics: summary stats, and a chart of the last minutes. */
 
 import { maxOf } from '../../../src/base/data/lists.ts'
-import type { Series, Stat } from '../../metrics/provider.ts'
+import type { Series, Stat } from '../../metrics/types.ts'
 import { useTexts } from './texts.ts'
 
 const WIDTH = 320

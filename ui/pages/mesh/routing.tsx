@@ -9,6 +9,7 @@ import { Badge, Button, Facts, Icon, type IconType, LiveValue, MoreFields, Notic
 import { useLive } from '../../live.ts'
 import { linkTo } from '../../router.ts'
 import { serviceLink } from '../catalog/links.ts'
+import type { ServiceTabProps } from '../catalog/service-props.ts'
 import { writeAccess } from '../config/kinds.ts'
 import { useMayWrite } from '../config/primary.tsx'
 import {
@@ -21,7 +22,6 @@ import {
   type Target,
 } from './chain.ts'
 import { Conditions } from './conditions.tsx'
-import type { ServiceTabProps } from './service-tabs.ts'
 import { useTexts } from './texts.ts'
 
 export default function Routing({ route: { datacenter }, name }: Pick<ServiceTabProps, 'route' | 'name'>) {

@@ -1,15 +1,6 @@
 /** The tabs of a service's page that belong to the mesh. Each is loaded when it is opened. */
 import type { ComponentType } from 'preact'
-import type { Route } from '../../router.ts'
-
-export interface ServiceTabProps {
-  route: Route
-  name: string
-  /** "" or the kind of a gateway. */
-  kind: string
-  /** The path segments after the tab's. */
-  rest: readonly string[]
-}
+import type { ServiceTabProps } from '../catalog/service-props.ts'
 
 type Tab = 'topology' | 'intentions' | 'routing' | 'upstreams' | 'services'
 
