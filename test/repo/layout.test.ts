@@ -14,6 +14,40 @@ const AGENT_FOLDERS = 'config telemetry network raft acl dispatch reads services
   .split(' ')
   .map((name) => `agent/${name}`)
 
+const EVERY_TOOL = ['api', 'client', 'model', 'base', 'host', 'cli']
+
+/** What each tool imports beyond that. It is code of the agent where the tool must decide exactly as an agent does. */
+const TOOLS: Record<string, string[]> = {
+  'tools/apply': ['tools/apply/core', 'agent/acl', 'agent/mesh', 'core/discovery-chain'],
+  'tools/teams': ['tools/apply/core', 'core/acl', 'core/gossip'],
+  'tools/containers': ['tools/containers/core'],
+  /** Runs the resolver itself if the agent cannot explain a name, and tries to join if the agent cannot. */
+  'tools/doctor': [
+    'tools/containers/core',
+    ...['agent/config', 'agent/enrollment', 'agent/network', 'agent/operations', 'agent/raft'],
+    ...['core/dns', 'core/enrollment', 'core/gossip', 'wire/dns', 'wire/gossip'],
+  ],
+  /** Reads configuration and stored state, and runs the conversion as the agent's user. */
+  'tools/migrate': [
+    ...['tools/as-user', 'agent/config', 'agent/operations'],
+    ...['core/agentless', 'core/local', 'core/methods', 'core/store', 'wire/archive', 'wire/msgpack'],
+  ],
+  'tools/as-user': ['tools/migrate', 'agent/config', 'agent/operations'],
+  'tools/rehearse': ['tools/doctor', 'tools/migrate', 'agent', 'agent/config', 'core/acl', 'core/dns', 'wire/dns'],
+  'tools/take-over': [
+    ...['tools/as-user', 'tools/migrate', 'cli/agent'],
+    ...['agent/config', 'agent/network', 'agent/operations', 'core/servers'],
+  ],
+  'tools/dns-setup': ['tools/as-user', 'tools/doctor', 'tools/take-over', 'core/dns'],
+}
+
+/** The files and folders of `cli` that tools may import: how a command is declared, reaches the agent and prints. */
+const CLI_FOR_TOOLS = [
+  ...['command.ts', 'flag-kinds.ts', 'http-flags.ts', 'interrupt.ts', 'ask.ts'],
+  ...['client.ts', 'response-error.ts', 'remedies.ts', 'observer.ts', 'throttle.ts', 'snapshot-file.ts'],
+  ...['terminal.ts', 'paint.ts', 'progress.ts', 'display-width.ts', 'acl', 'kv', 'manual', 'agent'],
+].map((name) => `cli/${name}`)
+
 /**
  * The modules that each module may import. A file belongs to the longest name that prefixes its path, so a single file
  * can be a module. `wire/*` means `wire` and every module inside it.
@@ -72,80 +106,8 @@ const MAY_IMPORT: Record<string, string[]> = {
   client: ['api', 'host', 'base'],
   mesh: ['client', 'api', 'core/mesh', 'host', 'base'],
   /** Code shared by the commands. */
-  cli: [
-    'api',
-    'client',
-    'agent/*',
-    'host',
-    'wire/json',
-    'base',
-    'model',
-    'main/table.ts',
-    'tools/migrate/rollback',
-    'tools/migrate/queries.ts',
-  ],
-  /** Compiles templates with the servers' own code. */
-  'tools/migrate/queries.ts': ['api', 'core/store', 'model'],
-  /** Recognizes stored features with the servers' own code. */
-  'tools/migrate/rollback': ['cli', 'api', 'agent/config', 'core/*', 'wire/*', 'host', 'base', 'model'],
-  /** Runs the resolver itself if the agent cannot explain a name, and tries to join if the agent cannot. */
-  'tools/doctor': [
-    'cli',
-    'tools/containers/core',
-    'api',
-    'agent/*',
-    'core/dns',
-    'core/enrollment',
-    'core/gossip',
-    'wire/dns',
-    'wire/gossip',
-    'host',
-    'base',
-    'model',
-  ],
-  'tools/rehearse': [
-    'cli',
-    'tools/doctor',
-    'client',
-    'api',
-    'agent/*',
-    'core/acl',
-    'core/dns',
-    'wire/dns',
-    'host',
-    'base',
-    'model',
-  ],
-  'tools/take-over': [
-    'cli',
-    'cli/agent',
-    'tools/migrate/rollback',
-    'client',
-    'api',
-    'agent/*',
-    'core/servers',
-    'host',
-    'base',
-    'model',
-  ],
-  'tools/containers/core': ['api', 'base', 'model'],
-  'tools/containers': ['cli', 'tools/containers/core', 'api', 'host', 'base'],
-  'tools/dns-setup': ['cli', 'tools/doctor', 'tools/take-over', 'api', 'core/dns', 'host', 'base'],
+  cli: ['api', 'client', 'agent/*', 'host', 'wire/json', 'base', 'model'],
   'cli/cluster': ['cli', 'client', 'api', 'agent/*', 'core/mesh', 'host', 'base', 'model'],
-  /** Validates with the servers' own code, and has no effects. */
-  'tools/apply/core': ['cli', 'agent/config', 'serve', 'core/*', 'base', 'model'],
-  'tools/apply': [
-    'cli',
-    'tools/apply/core',
-    'api',
-    'agent/acl',
-    'agent/mesh',
-    'core/discovery-chain',
-    'host',
-    'base',
-    'model',
-  ],
-  'tools/teams': ['cli', 'tools/apply/core', 'api', 'core/acl', 'core/gossip', 'base', 'model'],
   'cli/agent': ['cli', 'client', 'api', 'agent', 'agent/config', 'agent/operations', 'host', 'base', 'model'],
   'cli/snapshot-agent': ['cli', 'cli/agent', 'client', 'api', 'agent/*', 'core/backup', 'host', 'base', 'model'],
   'cli/envoy': ['cli', 'client', 'api', 'agent/config', 'core/xds', 'host', 'base', 'model'],
@@ -154,9 +116,7 @@ const MAY_IMPORT: Record<string, string[]> = {
     'cli',
     'cli/agent',
     'cli/cluster',
-    'tools/doctor',
     'cli/envoy',
-    'tools/migrate/rollback',
     'api',
     'agent/*',
     'core/xds',
@@ -164,22 +124,22 @@ const MAY_IMPORT: Record<string, string[]> = {
     'base',
     'model',
   ],
-  'tools/doctor/command.ts': ['cli', 'tools/doctor', 'client', 'base'],
-  /** The command table, which loads commands on demand. */
-  'main/table.ts': [
+  ...Object.fromEntries(Object.entries(TOOLS).map(([tool, further]) => [tool, [...EVERY_TOOL, ...further]])),
+  /** Validates with the servers' own code, and has no effects. */
+  'tools/apply/core': [
     'cli',
-    'tools/apply',
-    'tools/containers',
-    'tools/rehearse',
-    'tools/take-over',
-    'tools/dns-setup',
-    'cli/snapshot-agent',
-    'tools/teams',
-    'cli/commands',
-    'tools/doctor/command.ts',
+    'agent/config',
+    'serve',
+    'core/acl',
+    'core/methods',
+    'core/store',
+    'core/xds',
+    'base',
+    'model',
   ],
-  /** The entry point and the loader of the built command. */
-  'main/built': ['cli', 'host', 'base'],
+  'tools/containers/core': ['api', 'base', 'model'],
+  /** The entry point, the command table and the loader of the built command. */
+  main: ['cli/*', 'tools/*', 'host', 'base'],
   '': ['agent/*', 'host', 'base', 'model', 'core/store', 'api'],
 }
 
@@ -194,6 +154,8 @@ const NODE_IMPORTS: Record<string, RegExp> = {
   client: /^node:/,
   mesh: /^node:/,
   cli: /^node:/,
+  tools: /^node:/,
+  main: /^node:/,
   '': /^node:/,
 }
 
@@ -208,8 +170,8 @@ function sources(folder: string): string[] {
   return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
     const path = join(folder, entry.name)
     if (entry.isDirectory()) return ['testdata', 'testing'].includes(entry.name) ? [] : sources(path)
-    return /\.ts$/.test(entry.name) &&
-      !/\.(test|suite)\.ts$/.test(entry.name) &&
+    return /\.tsx?$/.test(entry.name) &&
+      !/\.(test|suite)\.tsx?$/.test(entry.name) &&
       !/(^|[.-])testing\.ts$/.test(entry.name)
       ? [path]
       : []
@@ -234,10 +196,16 @@ function moduleOf(path: string): string {
   return MODULES.find((module) => isWithin(path, module))!
 }
 
+function ofOwnFiles(list: Import[]): Import[] {
+  return list
+    .filter(({ to }) => to.startsWith('.'))
+    .map(({ from, to }) => ({ from, to: relative(SRC, resolve(SRC, dirname(from), to)) }))
+}
+
 const all = sources(SRC).flatMap(imports)
-const inner = all
-  .filter(({ to }) => to.startsWith('.'))
-  .map(({ from, to }) => ({ from, to: relative(SRC, resolve(SRC, dirname(from), to)) }))
+const inner = ofOwnFiles(all)
+const ofTools = inner.filter(({ from }) => isWithin(from, 'tools'))
+const ofUi = ofOwnFiles(sources(join(SRC, '../ui')).flatMap(imports))
 
 function mayImport(module: string, target: string): boolean {
   return (
@@ -251,6 +219,22 @@ test('modules import only the modules below them', () => {
     .filter(({ from, to }) => !mayImport(moduleOf(from), moduleOf(to)))
     .map(({ from, to }) => `${from} imports ${to}`)
   assert.deepEqual(wrong, [])
+})
+
+test('tools import only the listed files of cli', () => {
+  const wrong = ofTools
+    .filter(({ to }) => isWithin(to, 'cli'))
+    .filter(({ to }) => !CLI_FOR_TOOLS.some((allowed) => isWithin(to, allowed)))
+    .map(({ from, to }) => `${from} imports ${to}`)
+  assert.deepEqual(wrong, [])
+})
+
+test("the tools' lists have no entry that is unused", () => {
+  const edges = new Set(ofTools.map(({ from, to }) => `${moduleOf(from)}: ${moduleOf(to)}`))
+  const listed = Object.entries(TOOLS).flatMap(([tool, modules]) => modules.map((module) => `${tool}: ${module}`))
+  const unused = listed.filter((edge) => !edges.has(edge))
+  const used = (name: string) => ofTools.some(({ to }) => isWithin(to, name))
+  assert.deepEqual([...unused, ...CLI_FOR_TOOLS.filter((name) => !used(name))], [])
 })
 
 /** The shortest import cycle through the file. */
@@ -272,9 +256,9 @@ function cycleFrom(start: string, graph: ReadonlyMap<string, readonly string[]>)
   return undefined
 }
 
-test('there are no import cycles, type imports included', () => {
+test('there are no import cycles in the source or the web UI, type imports included', () => {
   const graph = new Map(
-    [...Map.groupBy(inner, ({ from }) => from)].map(([from, list]) => [from, list.map(({ to }) => to)]),
+    [...Map.groupBy([...inner, ...ofUi], ({ from }) => from)].map(([from, list]) => [from, list.map(({ to }) => to)]),
   )
   const cycles = new Map<string, string>()
   for (const file of graph.keys()) {
