@@ -11,7 +11,7 @@ import { isBuiltin } from 'node:module'
 import { join, resolve } from 'node:path'
 import { build, type Plugin } from 'esbuild'
 import { buildUi } from './build-ui.ts'
-import { buildCommand, ES_MODULES, FOR_OLDEST_NODE, LOADS_REGEXP_ENGINE, reflectPolyfill } from './command.ts'
+import { buildCommand, ES_MODULES, FOR_OLDEST_NODE, LOADS_REGEXP_ENGINE } from './command.ts'
 import { reachableDeclarations } from './declarations.ts'
 import { manualPages } from './man.ts'
 import { licences } from './package/licences.ts'
@@ -86,7 +86,7 @@ async function buildLibrary(): Promise<void> {
     chunkNames: 'chunks/[name]-[hash]',
     format: 'esm',
     external: ['@opentelemetry/*'],
-    plugins: [builtins, regexpEngine, reflectPolyfill],
+    plugins: [builtins, regexpEngine],
   })
   await build({ ...common, entryPoints: ['re2js'], format: 'cjs', outfile: join(OUT, 'chunks/re2js.cjs') })
 }

@@ -40,19 +40,6 @@ export const NODE_FLAGS = [
 /** The file that loads re2js by its name, which every build must redirect to a bundle. */
 export const LOADS_REGEXP_ENGINE = /base.regexp.regexp\.ts$/
 
-/**
- * tsyringe, which @peculiar/x509 uses, expects its importer to have loaded a polyfill. When esbuild splits a program,
- * it keeps only the order between a module and its own imports.
- */
-export const reflectPolyfill: Plugin = {
-  name: 'reflect-polyfill',
-  setup(context) {
-    context.onLoad({ filter: /tsyringe.dist.\w+.index\.js$/ }, ({ path }) => ({
-      contents: `import 'reflect-metadata'\n${readFileSync(path, 'utf8')}`,
-    }))
-  },
-}
-
 const replacements: Plugin = {
   name: 'replacements',
   setup(context) {
@@ -107,7 +94,7 @@ export const SCRIPTS = {
     'import.meta.resolve': `${RUNTIME}.resolve`,
     'import.meta.filename': '""',
   },
-  plugins: [replacements, withoutChecks, reflectPolyfill, libraries],
+  plugins: [replacements, withoutChecks, libraries],
 } satisfies BuildOptions
 
 /**

@@ -9,10 +9,7 @@ import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { setTimeout as wait } from 'node:timers/promises'
 import { Script } from 'node:vm'
-import type { WallMs } from '../src/base/text/units.ts'
 import type { Io } from '../src/cli/command.ts'
-import type { RootOptions } from '../src/host/x509/mesh.ts'
-import { PROGRAM } from '../src/host/x509/program.ts'
 import { makeLoader } from '../src/main/built/loader.ts'
 import { chunksFile, codeCacheFile, START, sourcesMember } from '../src/main/built/names.ts'
 import { encodePack, packOnDisk } from '../src/main/built/pack.ts'
@@ -20,7 +17,6 @@ import type * as main from '../src/main/main.ts'
 import { freePorts } from './free-ports.ts'
 
 const PAUSE_MS = 20
-const DAY_MS = 86_400_000
 
 const folder = resolve(process.argv[2]!)
 const start = join(folder, START)
@@ -84,33 +80,7 @@ async function warmUpAgent(): Promise<void> {
   }
 }
 
-/** The signer normally replies to its parent over IPC; here that is emulated in-process. */
-async function warmUpSigner(): Promise<void> {
-  process.argv = [process.execPath, start, PROGRAM]
-  const made = new Promise<{ fault?: string }>((done) => {
-    process.send = (response: object) => {
-      done(response)
-      return true
-    }
-  })
-  newLoader().load('signer')
-  const options: RootOptions = {
-    keyType: 'ec',
-    keyBits: 256,
-    privateKey: '',
-    certificate: '',
-    clusterId: 'built',
-    serial: 1,
-    lifeMs: DAY_MS,
-    now: Date.now() as WallMs,
-  }
-  process.emit('message', { id: 1, task: 'makeRoot', wish: options }, undefined)
-  const { fault } = await made
-  if (fault !== undefined) throw new Error(fault)
-}
-
 await warmUpAgent()
-await warmUpSigner()
 const caches = new Map<string, Uint8Array>()
 for (const chunk of chunks.names()) {
   if (chunk.endsWith(sourcesMember(''))) continue

@@ -439,7 +439,7 @@ export interface Host {
    * limit or an abort, it is killed with its children. If absent, no such programs are run.
    */
   capture?(request: CaptureRequest): Promise<string>
-  /** Replaces the signer of x509/signer.ts, which uses the system's randomness, its thread pool and a child process. */
+  /** Replaces the signer of x509/signer.ts, which uses the system's randomness and its thread pool. */
   certSigner?(): CertSigner
   /** Replaces the streams of node:zlib, which run on the thread pool, for snapshots. */
   gzip?: GzipStreams

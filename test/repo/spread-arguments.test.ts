@@ -32,8 +32,6 @@ const BOUNDED: Record<string, Record<string, string>> = {
   'src/host/process/capacity.ts': { 'steps.slice': 'the depth of a cgroup' },
   'src/host/process/child-bytes.ts': { 'others.map': 'the environment of a process' },
   'src/host/process/platform/kill.ts': { 'taskkillOf(': 'a tuple' },
-  'src/host/x509/fast-path.ts': { usage: 'fixed extensions' },
-  'src/host/x509/signer.ts': { 'helperCommand(': 'a tuple' },
   'src/serve/http/openapi/openapi.ts': { schemas: "a route's declaration" },
   'src/wire/dns/dns.ts': { 'reader.bytes.subarray': 'a length of one byte' },
   'ui/components/kit/toolbar.tsx': { count: 'a tuple' },

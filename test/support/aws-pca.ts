@@ -2,13 +2,13 @@
  * A loopback mock of AWS Private CA, written from its API reference. It has what moto lacks: EC keys, lifetimes, usable
  * subordinate certificates, API passthrough, asynchronous operations, state checks and injected errors.
  */
-import { createPublicKey, type KeyObject, randomUUID, webcrypto, X509Certificate } from 'node:crypto'
-import { type CertificateRole, derOf, makeCertificate, newSerial, signingKey } from '../../src/host/x509/certificate.ts'
+import { createPublicKey, type KeyObject, randomUUID, X509Certificate } from 'node:crypto'
+import { type CertificateRole, makeCertificate, newSerial } from '../../src/host/x509/certificate.ts'
 import { readCsr } from '../../src/host/x509/csr.ts'
-import { algorithmOf, hashOf, newKey } from '../../src/host/x509/keys.ts'
-import { Pkcs10CertificateRequestGenerator } from '../../src/host/x509/library.ts'
+import { newKey } from '../../src/host/x509/keys.ts'
 import type { AlternativeName } from '../../src/host/x509/names.ts'
 import { type MockResponse, startMock } from './aws.ts'
+import { Pkcs10CertificateRequestGenerator, webKeysOf } from './x509-library.ts'
 
 interface AuthorityConfiguration {
   KeyAlgorithm: string
@@ -109,11 +109,9 @@ export async function startPrivateCa() {
 
     async GetCertificateAuthorityCsr(input) {
       const { key, CertificateAuthorityConfiguration } = authorityOf(input, 'PENDING_CERTIFICATE', 'ACTIVE', 'EXPIRED')
-      const publicKey = await webcrypto.subtle.importKey('spki', derOf(key), algorithmOf(key), true, ['verify'])
       const csr = await Pkcs10CertificateRequestGenerator.create({
         name: `CN=${CertificateAuthorityConfiguration.Subject.CommonName}`,
-        keys: { privateKey: await signingKey(key), publicKey },
-        signingAlgorithm: { ...algorithmOf(key), hash: hashOf(key) },
+        ...webKeysOf(key),
       })
       return { Csr: csr.toString('pem') }
     },
@@ -129,7 +127,7 @@ export async function startPrivateCa() {
       const notAfter = Type === 'DAYS' ? Date.now() + Value * 86_400_000 : Value * 1000
       const isRoot = use === 'authority'
       check(isRoot || notAfter <= Date.parse(new X509Certificate(certificate!).validTo), 'ValidationException')
-      const { subject, publicKey, names } = await readCsr(decode(input.Csr))
+      const { subject, publicKey, names } = readCsr(decode(input.Csr))
       const isPassthrough = input.TemplateArn.includes('APIPassthrough') && !faults.ignoresPassthrough
       const passed = input.ApiPassthrough?.Extensions.SubjectAlternativeNames.flatMap((each) =>
         Object.entries(each).map(([type, value]) => ({ type: NAME_TYPES[type]!, value })),
@@ -140,7 +138,7 @@ export async function startPrivateCa() {
         notAfter,
         publicKey,
         use,
-        subject: subject.toString() === '' ? undefined : subject,
+        subject,
         signer: isRoot ? { key } : { key, certificate },
         purposes: use === 'service' ? ['server', 'client'] : [],
         names: (isPassthrough && passed) || names,

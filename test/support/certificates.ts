@@ -2,11 +2,10 @@
  * Test certificates: CAs and the valid or invalid certificates that they sign. Generated in process by @peculiar/x509,
  * in a few milliseconds each.
  */
-import 'reflect-metadata'
 import { webcrypto, X509Certificate } from 'node:crypto'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import * as x509 from '@peculiar/x509'
+import * as x509 from './x509-library.ts'
 
 const DAY_MS = 86_400_000
 const ALGORITHMS = {

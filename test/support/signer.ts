@@ -1,10 +1,4 @@
-/** An in-process signer, for tests that do not need the signer subprocess. */
-import type { CertSigner } from '../../src/host/x509/signer.ts'
+/** A signer for tests of the CA that start no agent. */
+import { makeCertSigner } from '../../src/host/x509/signer.ts'
 
-export const inProcessSigner: CertSigner = {
-  async run(task, options) {
-    const tasks = await import('../../src/host/x509/mesh.ts')
-    return (tasks[task] as (options: unknown) => Promise<never>)(options)
-  },
-  stop() {},
-}
+export const inProcessSigner = makeCertSigner()

@@ -11,7 +11,6 @@ import { silentLog } from '../../base/logging/log.ts'
 import { openLogger } from '../../cli/agent/syslog-program.ts'
 import { nodeHost } from '../node.ts'
 import { systemCertificates } from '../tls/system-certificates.ts'
-import { makeCertSigner } from '../x509/signer.ts'
 import { isProgram } from './platform/commands.ts'
 
 const CHILD = 'exhaust-descriptors'
@@ -21,7 +20,6 @@ const SERVFAIL = Uint8Array.of(0, 0, 0x80, 2, 0, 0, 0, 0, 0, 0, 0, 0)
 async function exhaust(): Promise<void> {
   const host = nodeHost(silentLog)
   const never = new AbortController().signal
-  const signer = makeCertSigner()
   const echo = await host.udp({ host: '127.0.0.1', port: 0 }, (bytes, from, port) => port.send(bytes, from))
   const roots = (await systemCertificates()).length
   const script = { kind: 'script', bytes: Buffer.from('#!/bin/sh\n') } as const
@@ -45,7 +43,6 @@ async function exhaust(): Promise<void> {
     for (;;) held.push(openSync('/dev/null', 'r'))
   }, /EMFILE/)
   for (const [name, attempt] of Object.entries(attempts)) assert.equal(await attempt(), false, name)
-  await assert.rejects(signer.run('factsOf', 'no certificate'), /EMFILE/)
   assert.match(await new Promise<string>((failed) => openLogger('local0', 'test', failed)), /EMFILE/)
   for (let free = 1; free <= 24; free++) {
     closeSync(held.pop()!)
@@ -54,13 +51,12 @@ async function exhaust(): Promise<void> {
   for (const fd of held) closeSync(fd)
   for (const [name, attempt] of Object.entries(attempts)) assert.equal(await attempt(), true, name)
   await echo.close()
-  signer.stop()
 }
 
 if (process.argv[2] === CHILD) await exhaust()
 else {
   const skip = !(await isProgram('prlimit')) && 'needs prlimit (util-linux)'
-  test('script checks, exec, recursors, system CAs, the signer and syslog survive EMFILE and recover', {
+  test('script checks, exec, recursors, system CAs and syslog survive EMFILE and recover', {
     skip,
   }, async () => {
     const node = [process.execPath, '--conditions=proconsul-source']

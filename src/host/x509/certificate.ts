@@ -1,32 +1,21 @@
-/**
- * Issues X.509 certificates with @peculiar/x509, with the same extensions in the same order as Consul. The library
- * needs 25 MB and about 200 ms to load, so long-running programs use it in a child process (signer.ts).
- */
-import { createHash, createPublicKey, type KeyObject, randomBytes, webcrypto } from 'node:crypto'
-import { AsnConvert } from '@peculiar/asn1-schema'
-import {
-  GeneralName,
-  GeneralSubtree,
-  GeneralSubtrees,
-  id_ce_nameConstraints,
-  NameConstraints,
-} from '@peculiar/asn1-x509'
+/** Issues X.509 certificates, with the same extensions in the same order as Consul. */
+import { createHash, KeyObject, randomBytes } from 'node:crypto'
 import type { WallMs } from '../../base/text/units.ts'
-import { algorithmOf, hashOf } from './keys.ts'
+import { der, encodeTime, integer, OCTETS, pem, SEQUENCE, SET } from './der.ts'
 import {
-  AuthorityKeyIdentifierExtension,
-  BasicConstraintsExtension,
-  ExtendedKeyUsage,
-  ExtendedKeyUsageExtension,
-  Extension,
-  KeyUsageFlags,
-  KeyUsagesExtension,
-  Name,
-  SubjectAlternativeNameExtension,
-  SubjectKeyIdentifierExtension,
-  X509Certificate,
-  X509CertificateGenerator,
-} from './library.ts'
+  alternativeNames,
+  basicConstraints,
+  extension,
+  generalName,
+  hex,
+  OID,
+  objectId,
+  sequenceOf,
+  signatureSchemeOf,
+  signed,
+  spkiOf,
+} from './encode.ts'
+import { fieldsOf, subjectKeyIdOf } from './fields.ts'
 import type { AlternativeName } from './names.ts'
 
 /**
@@ -42,13 +31,13 @@ export interface Signer {
 }
 
 export interface CertificateOptions {
-  /** A common name, or the subject of another certificate or a CSR. Absent if the SANs are the only names. */
-  subject?: string | Name
+  /** A common name, or the DER of a CSR's subject. Absent if the SANs are the only names. */
+  subject?: string | Buffer
   serial: bigint
   notBefore: WallMs
   notAfter: WallMs
-  /** The subject's public key. */
-  publicKey: KeyObject
+  /** The subject's key, or its SubjectPublicKeyInfo. */
+  publicKey: KeyObject | Buffer
   signer: Signer
   use: CertificateRole
   purposes?: readonly ('server' | 'client')[]
@@ -57,13 +46,24 @@ export interface CertificateOptions {
   permittedDomains?: readonly string[]
 }
 
-const { digitalSignature, keyEncipherment, dataEncipherment, keyAgreement, keyCertSign, cRLSign } = KeyUsageFlags
-const KEY_USAGES: Record<CertificateRole, number> = {
-  agent: digitalSignature | keyEncipherment,
-  service: digitalSignature | keyEncipherment | dataEncipherment | keyAgreement,
-  authority: digitalSignature | keyCertSign | cRLSign,
-  'last-authority': digitalSignature | keyCertSign | cRLSign,
+type Issuance = Pick<CertificateOptions, 'serial' | 'notBefore' | 'notAfter' | 'signer'>
+
+/** As bit strings. All have digitalSignature. */
+const KEY_USAGES: Record<CertificateRole, string> = {
+  /** keyEncipherment */
+  agent: '030205a0',
+  /** keyEncipherment, dataEncipherment, keyAgreement */
+  service: '030203b8',
+  /** keyCertSign, cRLSign */
+  authority: '03020186',
+  'last-authority': '03020186',
 }
+const VERSION_3 = 'a003020102'
+const EXTENSIONS = 0xa3
+const KEY_IDENTIFIER = 0x80
+const PERMITTED_SUBTREES = 0xa0
+const UTF8_STRING = 0x0c
+const PRINTABLE_STRING = 0x13
 const SERIAL_BYTES = 16
 
 /** Returns a random, unique serial number. */
@@ -73,22 +73,21 @@ export function newSerial(): bigint {
 
 /** @returns PEM */
 export async function makeCertificate(options: CertificateOptions): Promise<string> {
-  const { signer } = options
-  const subject = typeof options.subject === 'string' ? subjectOf(options.subject) : options.subject
-  const publicKey = derOf(options.publicKey)
-  const parent = signer.certificate === undefined ? undefined : new X509Certificate(signer.certificate)
-  const issued = await X509CertificateGenerator.create({
-    serialNumber: evenHex(options.serial),
-    subject,
-    issuer: parent === undefined ? subject : parent.subjectName,
-    notBefore: new Date(options.notBefore),
-    notAfter: new Date(options.notAfter),
-    publicKey: await webcrypto.subtle.importKey('spki', publicKey, algorithmOf(options.publicKey), true, ['verify']),
-    signingKey: await signingKey(signer.key),
-    signingAlgorithm: { ...algorithmOf(signer.key), hash: hashOf(signer.key) },
-    extensions: extensionsOf(options, keyId(publicKey), parent),
-  })
-  return `${issued.toString('pem')}\n`
+  const { signer, use, names = [], purposes = [], permittedDomains = [] } = options
+  const subject = typeof options.subject === 'string' ? subjectOf(options.subject) : (options.subject ?? der(SEQUENCE))
+  const spki = options.publicKey instanceof KeyObject ? spkiOf(options.publicKey) : options.publicKey
+  const keyId = createHash('sha256').update(spki).digest()
+  const issuer = signer.certificate === undefined ? { name: subject, keyId } : issuerOf(signer.certificate)
+  return issue(options, issuer.name, subject, spki, [
+    extension('keyUsage', hex(KEY_USAGES[use]), { critical: true }),
+    ...(purposes.length > 0 ? [extension('extendedKeyUsage', sequenceOf(purposes.map(objectId)))] : []),
+    use === 'last-authority' ? basicConstraints(true, 0n) : basicConstraints(use === 'authority'),
+    extension('subjectKeyId', der(OCTETS, keyId)),
+    ...authorityKeyId(issuer.keyId),
+    // The SAN extension must be critical if the subject is empty.
+    ...alternativeNames(names, options.subject === undefined),
+    ...(permittedDomains.length > 0 ? [nameConstraints(permittedDomains)] : []),
+  ])
 }
 
 /**
@@ -96,90 +95,52 @@ export async function makeCertificate(options: CertificateOptions): Promise<stri
  * issuer by the key identifier in the certificates it signed, and CAs compute that identifier in different ways.
  * @returns PEM
  */
-export async function reissue(
-  certificate: string,
-  { serial, notBefore, notAfter, signer }: Pick<CertificateOptions, 'serial' | 'notBefore' | 'notAfter' | 'signer'>,
+export async function reissue(certificate: string, issuance: Issuance): Promise<string> {
+  const { subject, publicKey, extensions } = fieldsOf(certificate)
+  const issuer = issuerOf(issuance.signer.certificate ?? certificate)
+  return issue(issuance, issuer.name, subject, publicKey.raw, [
+    ...extensions.filter(({ oid }) => oid !== OID.authorityKeyId).map((each) => each.der),
+    // An X.509 version 1 root has no extensions, but an intermediate needs Basic Constraints.
+    ...(extensions.length === 0 ? [basicConstraints(true)] : []),
+    ...authorityKeyId(issuer.keyId),
+  ])
+}
+
+async function issue(
+  { serial, notBefore, notAfter, signer }: Issuance,
+  issuer: Buffer,
+  subject: Buffer,
+  spki: Buffer,
+  extensions: Buffer[],
 ): Promise<string> {
-  const original = new X509Certificate(certificate)
-  const parent = new X509Certificate(signer.certificate ?? certificate)
-  const signerId = parent.getExtension(SubjectKeyIdentifierExtension)?.keyId
-  const issued = await X509CertificateGenerator.create({
-    serialNumber: evenHex(serial),
-    subject: original.subjectName,
-    issuer: parent.subjectName,
-    notBefore: new Date(notBefore),
-    notAfter: new Date(notAfter),
-    publicKey: original.publicKey,
-    signingKey: await signingKey(signer.key),
-    signingAlgorithm: { ...algorithmOf(signer.key), hash: hashOf(signer.key) },
-    extensions: [
-      ...original.extensions.filter((each) => !(each instanceof AuthorityKeyIdentifierExtension)),
-      // An X.509 version 1 root has no extensions, but an intermediate needs Basic Constraints.
-      ...(original.extensions.length === 0 ? [new BasicConstraintsExtension(true, undefined, true)] : []),
-      ...(signerId === undefined ? [] : [new AuthorityKeyIdentifierExtension(signerId)]),
-    ],
-  })
-  return `${issued.toString('pem')}\n`
+  const content = sequenceOf([
+    hex(VERSION_3),
+    integer(serial),
+    signatureSchemeOf(signer.key).algorithm,
+    issuer,
+    der(SEQUENCE, encodeTime(notBefore), encodeTime(notAfter)),
+    subject,
+    spki,
+    der(EXTENSIONS, sequenceOf(extensions)),
+  ])
+  return pem('CERTIFICATE', await signed(content, signer.key))
 }
 
-function extensionsOf(
-  options: CertificateOptions,
-  subjectKeyId: string,
-  parent: X509Certificate | undefined,
-): Extension[] {
-  const { use, names = [], purposes = [], permittedDomains = [] } = options
-  const signerId = parent === undefined ? subjectKeyId : parent.getExtension(SubjectKeyIdentifierExtension)?.keyId
-  const isCa = use === 'authority' || use === 'last-authority'
-  return [
-    new KeyUsagesExtension(KEY_USAGES[use], true),
-    ...(purposes.length > 0
-      ? [new ExtendedKeyUsageExtension(purposes.map((each) => ExtendedKeyUsage[`${each}Auth`]))]
-      : []),
-    new BasicConstraintsExtension(isCa, use === 'last-authority' ? 0 : undefined, true),
-    new SubjectKeyIdentifierExtension(subjectKeyId),
-    ...(signerId === undefined ? [] : [new AuthorityKeyIdentifierExtension(signerId)]),
-    // The SAN extension must be critical if the subject is empty.
-    ...(names.length > 0 ? [new SubjectAlternativeNameExtension([...names], options.subject === undefined)] : []),
-    ...(permittedDomains.length > 0 ? [nameConstraints(permittedDomains)] : []),
-  ]
+function issuerOf(certificate: string): { name: Buffer; keyId: Buffer | undefined } {
+  const fields = fieldsOf(certificate)
+  return { name: fields.subject, keyId: subjectKeyIdOf(fields) }
 }
 
-/** Builds the subject from typed parts, because @peculiar/x509 would interpret quotes and escapes in a plain string. */
-function subjectOf(commonName: string): Name {
-  const kind = Name.isPrintableString(commonName) ? 'printableString' : 'utf8String'
-  return new Name([{ CN: [{ [kind]: commonName }] }])
+function authorityKeyId(keyId: Buffer | undefined): Buffer[] {
+  return keyId === undefined ? [] : [extension('authorityKeyId', der(SEQUENCE, der(KEY_IDENTIFIER, keyId)))]
 }
 
-function nameConstraints(domains: readonly string[]): Extension {
-  const trees = domains.map((dNSName) => new GeneralSubtree({ base: new GeneralName({ dNSName }) }))
-  const constraints = new NameConstraints({ permittedSubtrees: new GeneralSubtrees(trees) })
-  return new Extension(id_ce_nameConstraints, true, AsnConvert.serialize(constraints))
+function subjectOf(commonName: string): Buffer {
+  const tag = /^[A-Za-z\d '()+,\-./:=?]*$/.test(commonName) ? PRINTABLE_STRING : UTF8_STRING
+  return der(SEQUENCE, der(SET, der(SEQUENCE, objectId('commonName'), der(tag, Buffer.from(commonName)))))
 }
 
-/** The public key as SubjectPublicKeyInfo DER. Consul uses its hash as the key ID. */
-export function derOf(key: KeyObject): Uint8Array<ArrayBuffer> {
-  const publicKey = key.type === 'private' ? createPublicKey(key) : key
-  return Uint8Array.from(publicKey.export({ type: 'spki', format: 'der' }))
-}
-
-export function keyId(publicKey: Uint8Array): string {
-  return createHash('sha256').update(publicKey).digest('hex')
-}
-
-/** Cached, since one key signs many certificates. */
-const imported = new WeakMap<KeyObject, Promise<webcrypto.CryptoKey>>()
-
-export function signingKey(key: KeyObject): Promise<webcrypto.CryptoKey> {
-  let found = imported.get(key)
-  if (found === undefined) {
-    const der = key.export({ type: 'pkcs8', format: 'der' })
-    found = webcrypto.subtle.importKey('pkcs8', der, algorithmOf(key), true, ['sign'])
-    imported.set(key, found)
-  }
-  return found
-}
-
-function evenHex(value: bigint): string {
-  const hex = value.toString(16)
-  return hex.length % 2 === 0 ? hex : `0${hex}`
+function nameConstraints(domains: readonly string[]): Buffer {
+  const subtrees = domains.map((value) => der(SEQUENCE, generalName({ type: 'dns', value })))
+  return extension('nameConstraints', der(SEQUENCE, sequenceOf(subtrees, PERMITTED_SUBTREES)), { critical: true })
 }

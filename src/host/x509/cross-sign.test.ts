@@ -8,7 +8,6 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { rootOf } from '../../core/leader/ca.ts'
 import { certificatesIn } from './der.ts'
-import * as quick from './fast-path.ts'
 import * as mesh from './mesh.ts'
 import { parseCertificate } from './parse.ts'
 import { makeTrustStore } from './trust-store.ts'
@@ -42,14 +41,12 @@ test('leaves of a cross-signed root verify against the old root', { skip }, asyn
   const { request } = await mesh.request({ ...KEY, authority: false, names })
   writeFileSync(join(folder, 'old.pem'), old.certificate)
   writeFileSync(join(folder, 'crossed.pem'), crossed)
-  for (const { signLeaf } of [quick, mesh]) {
-    const { certificate } = (await signLeaf({ ...at, request, names, authority }))!
-    writeFileSync(join(folder, 'leaf.pem'), certificate)
-    const { stdout, stderr } = openssl('verify -CAfile old.pem -untrusted crossed.pem leaf.pem')
-    assert.equal(stdout, 'leaf.pem: OK\n', stderr)
-    const path = makeTrustStore([old.certificate]).verify(certificatesIn(certificate + crossed), { usage: 'server' })
-    assert.equal(path.length, 3)
-  }
+  const { certificate } = await mesh.signLeaf({ ...at, request, names, authority })
+  writeFileSync(join(folder, 'leaf.pem'), certificate)
+  const { stdout, stderr } = openssl('verify -CAfile old.pem -untrusted crossed.pem leaf.pem')
+  assert.equal(stdout, 'leaf.pem: OK\n', stderr)
+  const path = makeTrustStore([old.certificate]).verify(certificatesIn(certificate + crossed), { usage: 'server' })
+  assert.equal(path.length, 3)
   // The old root grants no more than the new root claims for itself.
   const [original, granted] = certificatesIn(authority.certificate + crossed).map(parseCertificate)
   for (const field of ['subjectKeyId', 'basicConstraints', 'nameConstraints'] as const) {
@@ -61,8 +58,7 @@ test('leaves of a cross-signed root verify against the old root', { skip }, asyn
 test('a serial number keeps its 20 bytes, except in the 64-bit field of a root', { skip }, () => {
   const { certificate } = foreignRoot()
   assert.equal(new X509Certificate(certificate).serialNumber.toLowerCase(), SERIAL)
-  for (const facts of [quick.factsOf(certificate)!, mesh.factsOf(certificate)]) {
-    assert.equal(BigInt(facts.serial).toString(16), SERIAL)
-    assert.equal(rootOf(facts, 'vault', 'a').SerialNumber, 0x0c0d0e0f10111213n)
-  }
+  const facts = mesh.factsOf(certificate)
+  assert.equal(BigInt(facts.serial).toString(16), SERIAL)
+  assert.equal(rootOf(facts, 'vault', 'a').SerialNumber, 0x0c0d0e0f10111213n)
 })

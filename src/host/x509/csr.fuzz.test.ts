@@ -1,19 +1,20 @@
 /**
- * Fuzzes the hand-written CSR reader (fast-path.ts) against the library's (mesh.ts), with requests that are malformed
- * but correctly signed. FUZZ_SEED and FUZZ_ROUNDS choose other runs.
+ * Fuzzes our CSR reader against that of @peculiar/x509, with requests that are malformed but correctly signed.
+ * FUZZ_SEED and FUZZ_ROUNDS choose other runs.
  */
 import assert from 'node:assert/strict'
-import { createPrivateKey, sign, X509Certificate } from 'node:crypto'
+import { createPrivateKey, sign } from 'node:crypto'
 import { test } from 'node:test'
+import * as x509 from '../../../test/support/x509-library.ts'
+import { attempt } from '../../base/attempt.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
-import { BITS, der, fromPem, OCTETS, pem, valuesOf } from './der.ts'
-import * as quick from './fast-path.ts'
+import { readCsr } from './csr.ts'
+import { BITS, der, OCTETS, pem, valuesOf } from './der.ts'
 import * as mesh from './mesh.ts'
 import type { AlternativeName } from './names.ts'
 
 const SEED = Number(process.env.FUZZ_SEED ?? 1)
 const ROUNDS = Number(process.env.FUZZ_ROUNDS ?? 1500)
-const NOW = Date.UTC(2026, 0, 1)
 const NAMES: AlternativeName[] = [
   { type: 'url', value: 'spiffe://a.consul/ns/default/dc/dc1/svc/web' },
   { type: 'dns', value: 'web.internal' },
@@ -79,15 +80,27 @@ function mutate(root: Node, random: Random): void {
   ])()
 }
 
-const tbsOf = (certificate: string) => valuesOf(valuesOf(new X509Certificate(certificate).raw)![0]!.body)![0]!.raw
+const bytesOf = (text: string) => Buffer.from(x509.PemConverter.decodeFirst(text))
 
-test('every CSR that the fast path accepts has the same names and yields the same certificate in the library', async (t) => {
-  const key = { keyType: 'ec', keyBits: 256 }
-  const root = { privateKey: '', certificate: '', clusterId: 'a', serial: 1, lifeMs: 1e12, now: NOW }
-  const authority = await mesh.makeRoot({ ...root, ...key })
-  const original = (await quick.request({ ...key, authority: false, names: NAMES }))!
+/** @returns undefined if the library rejects the request, as it does one with a name of a type that it does not know */
+function readByLibrary(text: string) {
+  return attempt(() => {
+    const request = new x509.Pkcs10CertificateRequest(text)
+    const lists = request
+      .getExtensions('2.5.29.17')
+      .map(({ rawData }) => new x509.SubjectAlternativeNameExtension(rawData))
+    const names = lists.flatMap((list) => list.names.toJSON())
+    return {
+      publicKey: Buffer.from(request.publicKey.rawData),
+      names: [...names].filter(({ type }) => NAMES.some((each) => each.type === type)),
+    }
+  })
+}
+
+test('the library finds the same key and names in every CSR that both accept', async (t) => {
+  const original = await mesh.request({ keyType: 'ec', keyBits: 256, authority: false, names: NAMES })
   const privateKey = createPrivateKey(original.privateKey)
-  const [tree] = treeOf(fromPem('CERTIFICATE REQUEST', original.request)!)
+  const [tree] = treeOf(bytesOf(original.request))
   const random = seededRandom(SEED)
   let accepted = 0
   for (let round = 0; round < ROUNDS; round++) {
@@ -98,27 +111,25 @@ test('every CSR that the fast path accepts has the same names and yields the sam
       signature.content = Buffer.concat([Buffer.of(0), sign('sha256', encode(info!), privateKey)])
     }
     const request = pem('CERTIFICATE REQUEST', encode(mutant))
-    const names = await quick.readNames({ request })
-    if (names === undefined) continue
+    const ours = attempt(() => readCsr(request))
+    const theirs = ours && readByLibrary(request)
+    if (ours === undefined || theirs === undefined) continue
     accepted++
     const context = `seed ${SEED}, round ${round}:\n${request}`
-    assert.deepEqual(await mesh.readNames({ request }).catch((error: Error) => error.message), names, context)
-    const options = { request, names: NAMES, authority, serial: 2, now: NOW, lifeMs: 3_600_000 }
-    const [fast, slow] = [(await quick.signLeaf(options))!, await mesh.signLeaf(options)]
-    assert.deepEqual(tbsOf(fast.certificate), tbsOf(slow.certificate), context)
+    assert.deepEqual({ publicKey: ours.publicKey, names: ours.names }, theirs, context)
   }
   t.diagnostic(`${accepted} of ${ROUNDS} accepted`)
   assert.ok(accepted > ROUNDS / 50)
 })
 
-test('a CSR with two SAN lists is rejected on both paths', async () => {
-  const { request, privateKey } = (await quick.request({
+test('a CSR with two SAN lists is rejected', async () => {
+  const { request, privateKey } = await mesh.request({
     keyType: 'ec',
     keyBits: 256,
     authority: false,
     names: NAMES,
-  }))!
-  const [tree] = treeOf(fromPem('CERTIFICATE REQUEST', request)!)
+  })
+  const [tree] = treeOf(bytesOf(request))
   const child = (node: Node, ...path: number[]) => path.reduce((each, at) => (each.content as Node[])[at]!, node)
   // In one extension request, and in two.
   for (const path of [
@@ -131,7 +142,6 @@ test('a CSR with two SAN lists is rejected on both paths', async () => {
     const signature = sign('sha256', encode(child(mutant, 0)), createPrivateKey(privateKey))
     child(mutant, 2).content = Buffer.concat([Buffer.of(0), signature])
     const twice = { request: pem('CERTIFICATE REQUEST', encode(mutant)) }
-    assert.equal(await quick.readNames(twice), undefined)
-    await assert.rejects(mesh.readNames(twice), /more than once/)
+    await assert.rejects(mesh.readNames(twice), /more than once|duplicate extension/)
   }
 })

@@ -20,9 +20,9 @@ export interface Value {
 
 export function der(tag: number, ...parts: readonly Uint8Array[]): Buffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0)
-  const head =
-    length < 0x80 ? [tag, length] : length < 0x100 ? [tag, 0x81, length] : [tag, 0x82, length >> 8, length & 0xff]
-  if (length > 0xffff) throw new Error('DER value exceeds 65535 bytes')
+  const digits: number[] = []
+  for (let rest = length; rest > 0; rest >>>= 8) digits.unshift(rest & 0xff)
+  const head = length < 0x80 ? [tag, length] : [tag, 0x80 + digits.length, ...digits]
   return Buffer.concat([Buffer.from(head), ...parts])
 }
 
@@ -144,14 +144,6 @@ export function encodeTime(ms: number): Buffer {
 export function pem(kind: string, bytes: Buffer): string {
   const lines = bytes.toString('base64').match(/.{1,64}/g) ?? []
   return `-----BEGIN ${kind}-----\n${lines.join('\n')}\n-----END ${kind}-----\n`
-}
-
-/** @returns undefined if the text does not start with a block of that kind */
-export function fromPem(kind: string, text: string): Buffer | undefined {
-  const begin = `-----BEGIN ${kind}-----\n`
-  const end = text.indexOf(`\n-----END ${kind}-----`)
-  if (!text.startsWith(begin) || end < 0) return undefined
-  return Buffer.from(text.slice(begin.length, end), 'base64')
 }
 
 /** The DER of each certificate in a PEM bundle. Other blocks and text between blocks are skipped. */

@@ -4,8 +4,6 @@ import { promisify } from 'node:util'
 
 const generate = promisify(generateKeyPair)
 const CURVES: Record<number, string> = { 256: 'P-256', 384: 'P-384', 521: 'P-521' }
-/** Signature hash by curve, as in Go. */
-const HASHES: Record<string, string> = { secp384r1: 'SHA-384', secp521r1: 'SHA-512' }
 
 /** @param type "ec" or "rsa". @param bits size of the curve or modulus */
 export async function newKey(type = 'ec', bits = 256): Promise<KeyObject> {
@@ -23,17 +21,6 @@ export function bitsOf(key: KeyObject): number {
   const { modulusLength, namedCurve = '' } = key.asymmetricKeyDetails ?? {}
   // OpenSSL's names: prime256v1, secp384r1, secp521r1.
   return modulusLength ?? Number(/\d{3}/.exec(namedCurve)?.[0] ?? 0)
-}
-
-/** The key's Web Crypto algorithm. */
-export function algorithmOf(key: KeyObject) {
-  return key.asymmetricKeyType === 'rsa'
-    ? { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' }
-    : { name: 'ECDSA', namedCurve: curveOf(bitsOf(key)) }
-}
-
-export function hashOf(key: KeyObject): string {
-  return HASHES[key.asymmetricKeyDetails?.namedCurve ?? ''] ?? 'SHA-256'
 }
 
 function curveOf(bits: number): string {

@@ -3,9 +3,8 @@ import assert from 'node:assert/strict'
 import { createPrivateKey, X509Certificate } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { suite, test } from 'node:test'
-import * as x509 from './library.ts'
+import * as x509 from '../../../test/support/x509-library.ts'
 import { crossSign, factsOf, makeRoot, type RootOptions, readNames, request, signAuthority, signLeaf } from './mesh.ts'
-import { makeCertSigner } from './signer.ts'
 
 const FILE = new URL('../../wire/json/testdata/ca-roots.json', import.meta.url)
 const [recorded] = (JSON.parse(readFileSync(FILE, 'utf8')) as { Roots: Record<string, string | number>[] }).Roots
@@ -100,26 +99,6 @@ suite('a CA', () => {
       [crossed.subject, crossed.subjectAltName, crossed.publicKey.export({ format: 'jwk' })],
       [nextRoot.subject, nextRoot.subjectAltName, nextRoot.publicKey.export({ format: 'jwk' })],
     )
-  })
-
-  test('runs in a child process that reports errors', async () => {
-    const signer = makeCertSigner()
-    try {
-      const root = await signer.run('makeRoot', OPTIONS)
-      assert.equal(signer.run('factsOf', root.certificate).constructor, Promise)
-      await assert.rejects(signer.run('readNames', { request: 'x' }), { message: 'no PEM-encoded data found' })
-      const { request: pem } = await signer.run('request', { ...csrOptions, names: [] })
-      const forged = pem.replace(
-        /(.)(.{3}\n-----END)/s,
-        (_, char: string, rest: string) => (char === 'A' ? 'B' : 'A') + rest,
-      )
-      await assert.rejects(signer.run('readNames', { request: forged }))
-    } finally {
-      signer.stop()
-    }
-    const inFlight = signer.run('signAuthority', { request: '', authority: await makeRoot(OPTIONS), ...OPTIONS })
-    signer.stop()
-    await assert.rejects(inFlight, { code: 'shutting-down' })
   })
 })
 

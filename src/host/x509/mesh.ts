@@ -1,10 +1,10 @@
 /** Issues service mesh certificates like Consul's built-in CA provider. Source: agent/connect/ca/provider_consul.go. */
-import { createHash, createPrivateKey, createPublicKey, type KeyObject, X509Certificate as Parsed } from 'node:crypto'
+import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate as Parsed } from 'node:crypto'
 import type { Millis, WallMs } from '../../base/text/units.ts'
 import { makeCertificate, reissue, type Signer } from './certificate.ts'
 import { makeCsr, readCsr } from './csr.ts'
-import { bitsOf, newKey, pemOfKey } from './keys.ts'
-import { AuthorityKeyIdentifierExtension, SubjectKeyIdentifierExtension, X509Certificate } from './library.ts'
+import { factsOf } from './fields.ts'
+import { newKey, pemOfKey } from './keys.ts'
 import type { AlternativeName } from './names.ts'
 import { rootNames } from './root-names.ts'
 import {
@@ -18,6 +18,7 @@ import {
 
 export { crossSignAgentCa, makeAgentCa, makeServerCertificate } from './agent-ca.ts'
 export type { CertificateInfo, Root, RootOptions } from './types.ts'
+export { factsOf }
 
 /** Lifetime of a cross-signed certificate; longer than that of the leaf certificates signed by the old root. */
 const CROSS_SIGNED_MS: Millis = 7 * 86_400_000
@@ -63,30 +64,14 @@ function selfSigned(key: KeyObject, { clusterId, serial, lifeMs, now }: RootOpti
   })
 }
 
-export function factsOf(pem: string): CertificateInfo {
-  const parsed = new Parsed(pem)
-  const certificate = new X509Certificate(pem)
-  return {
-    certificate: pem.endsWith('\n') ? pem : `${pem}\n`,
-    id: withColons(createHash('sha1').update(parsed.raw).digest('hex')),
-    serial: String(BigInt(`0x${certificate.serialNumber}`)),
-    keyId: withColons(certificate.getExtension(SubjectKeyIdentifierExtension)?.keyId ?? ''),
-    signerId: withColons(certificate.getExtension(AuthorityKeyIdentifierExtension)?.keyId ?? ''),
-    notBefore: Date.parse(parsed.validFrom),
-    notAfter: Date.parse(parsed.validTo),
-    keyType: parsed.publicKey.asymmetricKeyType === 'ec' ? 'ec' : 'rsa',
-    keyBits: bitsOf(parsed.publicKey),
-  }
-}
-
 /** Returns the SANs of a CSR, so that they can be authorized before signing. */
 export async function readNames({ request }: { request: string }): Promise<AlternativeName[]> {
-  return (await readCsr(request)).names
+  return [...readCsr(request).names]
 }
 
 /** Signs a service or agent certificate. @param names replace the SANs of the CSR */
 export async function signLeaf(options: SignOptions & { names: AlternativeName[] }): Promise<CertificateInfo> {
-  const { publicKey } = await readCsr(options.request)
+  const { publicKey } = readCsr(options.request)
   const notBefore = options.now - DRIFT_MS
   return factsOf(
     await makeCertificate({
@@ -104,10 +89,10 @@ export async function signLeaf(options: SignOptions & { names: AlternativeName[]
 
 /** Signs the intermediate CA of a secondary datacenter, which can sign only leaf certificates. */
 export async function signAuthority(options: SignOptions): Promise<string> {
-  const { subject, publicKey, names } = await readCsr(options.request)
+  const { subject, publicKey, names } = readCsr(options.request)
   const notBefore = options.now - DRIFT_MS
   return makeCertificate({
-    subject: subject.toString() === '' ? undefined : subject,
+    subject,
     serial: BigInt(options.serial),
     notBefore,
     notAfter: notBefore + options.lifeMs,
@@ -155,8 +140,4 @@ function signerOf({ certificate, privateKey }: CaKeyPair): Signer {
   const pem = certificate + privateKey
   if (last?.pem !== pem) last = { pem, signer: { certificate, key: createPrivateKey(privateKey) } }
   return last.signer
-}
-
-function withColons(hex: string): string {
-  return (hex.match(/../g) ?? []).join(':')
 }

@@ -123,9 +123,13 @@ const BAD_SIGNATURE: Record<KeyType, string> = {
 const imported = new WeakMap<PublicKey, KeyObject>()
 
 /** @returns an error message unless the signature is valid for this key */
-export function signatureError({ tbs, algorithm, signature }: Signed, signer: PublicKey): string | undefined {
+export function signatureError(
+  { tbs, algorithm, signature }: Signed,
+  signer: PublicKey,
+  { allowsSha1 = false } = {},
+): string | undefined {
   if (algorithm === undefined) return 'x509: cannot verify signature: algorithm unimplemented'
-  if (algorithm.hash === 'md5' || algorithm.hash === 'sha1') {
+  if (algorithm.hash === 'md5' || (algorithm.hash === 'sha1' && !allowsSha1)) {
     return `x509: cannot verify signature: insecure algorithm ${algorithm.name}`
   }
   if (signer.type === undefined) return 'x509: cannot verify signature: unsupported type or size of public key'

@@ -1,4 +1,4 @@
-/** Inputs and results of certificate signing, shared by mesh.ts and fast-path.ts. */
+/** Inputs and results of certificate signing. */
 import type { Millis, WallMs } from '../../base/text/units.ts'
 
 /** Metadata read from a certificate. IDs are colon-separated hex. */
@@ -54,9 +54,3 @@ export interface SignOptions {
 
 /** Certificates are backdated by this much to tolerate clock drift. */
 export const DRIFT_MS: Millis = 60_000
-
-/**
- * Maximum CSR length, enough for a thousand SANs. The PEM parser of @peculiar/x509 overflows the stack on a few
- * megabytes.
- */
-export const CSR_CHARS_MAX = 128 << 10

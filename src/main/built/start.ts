@@ -3,7 +3,6 @@ import { attempt } from '../../base/attempt.ts'
 import { tuneV8AfterStart } from '../../host/process/v8-flags.ts'
 import { WATCHDOG } from '../../host/process/watchdog-name.ts'
 import { WORKER_MARKER } from '../../host/workers/marker.ts'
-import { PROGRAM } from '../../host/x509/program.ts'
 import { USER_HELPER } from '../../tools/as-user/name.ts'
 import type * as main from '../main.ts'
 import { builtCodeCache, type CodeCache, userCodeCache } from './code-cache.ts'
@@ -23,7 +22,6 @@ function openPack(file: string): Pack {
 
 /** Read workers are threads of this program, and the other helpers are child processes. */
 function entryOf(firstArgument: string | undefined): keyof typeof ENTRIES {
-  if (firstArgument === PROGRAM && process.send !== undefined) return 'signer'
   if (firstArgument === USER_HELPER && process.send !== undefined) return 'user'
   if (firstArgument === WATCHDOG) return 'watchdog'
   const isWorker = firstArgument === WORKER_MARKER && !process.getBuiltinModule('node:worker_threads').isMainThread

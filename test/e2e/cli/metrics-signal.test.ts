@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
 import { after, before, suite, test } from 'node:test'
-import { makeCertSigner } from '../../../src/host/x509/signer.ts'
+import { helperCommand } from '../../../src/host/process/helper-process.ts'
 import { type AgentProcess, CONSUL, freePorts, startAgentProcess } from '../../support/process.ts'
 
 const SIGUSR1_BIT = 1n << 9n
@@ -69,19 +68,7 @@ suite('SIGUSR1', ON_LINUX, () => {
     assert.deepEqual(masks, [0n, 0n], output.text)
   })
 
-  test('opens no inspector in the certificate signer', async (t) => {
-    const children = () => readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8').trim().split(' ')
-    const others = children()
-    const signer = makeCertSigner()
-    t.after(() => signer.stop())
-    const refusal = () => signer.run('factsOf', 'no certificate').catch((error: Error) => error.message)
-    const expected = await refusal()
-    const pid = children().find((each) => !others.includes(each))!
-    const threads = () => /^Threads:.*/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))![0]
-    const before = threads()
-    process.kill(Number(pid), 'SIGUSR1')
-    for (let i = 0; i < 20; i++) assert.equal(await refusal(), expected)
-    assert.equal(threads(), before, 'the inspector has a thread of its own')
-    assert.match(readFileSync(`/proc/${pid}/cmdline`, 'utf8'), /--inspect-port=\[ff02::1\]/)
+  test('opens no inspector in a helper process', () => {
+    assert.ok(helperCommand('helper', import.meta.url)[1].includes('--inspect-port=[ff02::1]:0'))
   })
 })

@@ -6,9 +6,9 @@ import { parseRules } from '../../../src/core/acl/rules.ts'
 import { readCsr } from '../../../src/host/x509/csr.ts'
 import { findDuplicate } from '../../../src/model/catalog/meta-rules.ts'
 
-test('a 5 MB junk CSR is rejected by its length', async () => {
+test('a 5 MB junk CSR is rejected by its length', () => {
   const junk = `-----BEGIN CERTIFICATE REQUEST-----\n${'A'.repeat(5 << 20)}\n-----END CERTIFICATE REQUEST-----\n`
-  await assert.rejects(readCsr(junk), /the CSR is longer than 131072 characters/)
+  assert.throws(() => readCsr(junk), /the CSR is longer than 131072 characters/)
 })
 
 test('HCL with millions of comments or stray slashes does not overflow the stack', () => {

@@ -7,11 +7,11 @@ import { vaultProvider } from '../../../src/agent/mesh/ca/vault.ts'
 import { makeLog } from '../../../src/base/logging/log.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { sendRequest } from '../../../src/host/http-client/outbound-request.ts'
-import { Pkcs10CertificateRequest } from '../../../src/host/x509/library.ts'
 import type { CaConfiguration } from '../../../src/model/mesh/connect-ca.ts'
 import { awsEnvironment } from '../../support/aws.ts'
 import { inProcessSigner } from '../../support/signer.ts'
 import { NO_VAULT, startVault, type VaultServer } from '../../support/vault.ts'
+import { Pkcs10CertificateRequest } from '../../support/x509-library.ts'
 
 const CLUSTER = '11111111-2222-3333-4444-555555555555'
 const ID = { type: 'url', value: `spiffe://${CLUSTER}.consul/ns/default/dc/dc1/svc/web` } as const

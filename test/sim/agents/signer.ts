@@ -2,13 +2,14 @@
  * A simulated machine's certificate signer. Its certificates are real, but their keys and signatures follow from the
  * seed.
  */
-import { createECDH, createHash, createPrivateKey, createPublicKey, KeyObject, webcrypto } from 'node:crypto'
+import { createECDH, createHash, createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto'
 import { messageOf } from '../../../src/base/message-of.ts'
 import { type Random, uuid } from '../../../src/base/random.ts'
+import { pemBlocks } from '../../../src/base/text/pem.ts'
 import { makeCertificate } from '../../../src/host/x509/certificate.ts'
 import { makeCsr } from '../../../src/host/x509/csr.ts'
+import { BITS, der, integer, membersOf, onlyValue, pem, SEQUENCE } from '../../../src/host/x509/der.ts'
 import { pemOfKey } from '../../../src/host/x509/keys.ts'
-import { cryptoProvider } from '../../../src/host/x509/library.ts'
 import * as mesh from '../../../src/host/x509/mesh.ts'
 import { rootNames } from '../../../src/host/x509/root-names.ts'
 import type { CertSigner } from '../../../src/host/x509/signer.ts'
@@ -23,7 +24,7 @@ export function seededSigner(random: Random, outside: <T>(task: () => Promise<T>
     ...mesh,
     async request(options) {
       const key = newKey(random)
-      return { request: await makeCsr({ ...options, key }), privateKey: pemOfKey(key) }
+      return { request: resigned(await makeCsr({ ...options, key }), key), privateKey: pemOfKey(key) }
     },
     async makeRoot(options) {
       if (options.certificate !== '') return mesh.makeRoot(options)
@@ -38,8 +39,11 @@ export function seededSigner(random: Random, outside: <T>(task: () => Promise<T>
         use: 'authority',
         names: [{ type: 'url', value: rootNames(options.clusterId).uri }],
       })
-      return mesh.makeRoot({ ...options, privateKey, certificate })
+      return mesh.makeRoot({ ...options, privateKey, certificate: resigned(certificate, createPrivateKey(privateKey)) })
     },
+    signLeaf: async (options) => mesh.factsOf(byAuthority((await mesh.signLeaf(options)).certificate, options)),
+    signAuthority: async (options) => byAuthority(await mesh.signAuthority(options), options),
+    crossSign: async (options) => byAuthority(await mesh.crossSign(options), options),
   }
   return {
     run: (task, input) =>
@@ -74,17 +78,18 @@ function inverseOf(number: bigint): bigint {
   return power
 }
 
-/** ECDSA whose nonce is a hash of the key and the content. That of Node.js is always random. */
-async function sign(_algorithm: unknown, key: webcrypto.CryptoKey, content: ArrayBuffer): Promise<ArrayBuffer> {
-  const secret = Buffer.from(KeyObject.from(key).export({ format: 'jwk' }).d!, 'base64url')
-  const digest = createHash('sha256').update(Buffer.from(content)).digest()
+/** Signs a certificate or CSR again, with a nonce that is a hash of the key and the content. Node's is always random. */
+function resigned(text: string, key: KeyObject): string {
+  const { type, body } = pemBlocks(text)[0]!
+  const [content, algorithm] = membersOf(onlyValue(Buffer.from(body, 'base64'), type), type)
+  const secret = Buffer.from(key.export({ format: 'jwk' }).d!, 'base64url')
+  const digest = createHash('sha256').update(content!.raw).digest()
   const nonce = numberOf(createHash('sha256').update(secret).update(digest).digest())
   const r = numberOf(pointOf(nonce)[0])
   const s = (inverseOf(nonce) * (numberOf(digest) + r * numberOf(secret))) % ORDER
-  return Uint8Array.from(Buffer.concat([bytesOf(r), bytesOf(s)])).buffer
+  const signature = der(BITS, Buffer.of(0), der(SEQUENCE, integer(r), integer(s)))
+  return pem(type, der(SEQUENCE, content!.raw, algorithm!.raw, signature))
 }
 
-const subtle = new Proxy(webcrypto.subtle, {
-  get: (real, name) => (name === 'sign' ? sign : Reflect.get(real, name).bind(real)),
-})
-cryptoProvider.set({ subtle } as never)
+const byAuthority = (certificate: string, { authority }: { authority: { privateKey: string } }) =>
+  resigned(certificate, createPrivateKey(authority.privateKey))

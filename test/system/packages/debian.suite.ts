@@ -159,7 +159,7 @@ export function debian(packages: string): void {
       assert.match(sh('dpkg --status proconsul'), new RegExp(`^Version: ${NEWER}`, 'm'))
       assert.match(sh('tail -n 1 /etc/consul.d/consul.hcl'), /^# mine/)
       assert.equal(await valueAt(agent, 'colour'), 'green')
-      // The signing process must be spawned from the running binary, not from the file that has replaced it.
+      // Code that is loaded now must come from the running binary, not from the file that has replaced it.
       sh('mv /usr/bin/consul /usr/bin/later; echo exit 1 > /usr/bin/consul; chmod 755 /usr/bin/consul')
       const request = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
       const { status, body } = await agent.http('PUT', '/v1/connect/ca/configuration', JSON.stringify(request))

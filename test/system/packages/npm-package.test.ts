@@ -227,7 +227,6 @@ describe('the published package', { skip: NO_OLDEST_NODE }, () => {
     const { Stats } = await server.must<{ Stats: { runtime: { version: string } } }>('GET', '/v1/agent/self')
     assert.equal(Stats.runtime.version, `node v${/\d+/.exec(MANIFEST.engines.node)}.0.0`)
     await cluster.until('a root', async () => (await server.request('GET', '/v1/connect/ca/roots')).status === 200)
-    // The new root is cross-signed by the package's signing process.
     const rotation = { Provider: 'consul', Config: { PrivateKeyType: 'ec', PrivateKeyBits: 384 } }
     await server.must('PUT', '/v1/connect/ca/configuration', rotation)
 

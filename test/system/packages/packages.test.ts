@@ -54,7 +54,7 @@ suite('the packages', { skip: SKIP, timeout: 600_000 }, () => {
       for (const start of [
         'npm/re2js@',
         'npm/preact@',
-        'npm/%40peculiar/x509@',
+        'npm/%40smithy/signature-v4@',
         `generic/node@${NODE_VERSIONS[PLATFORM.node]}`,
       ])
         assert.ok(has(`pkg:${start}`), `${start} in ${file}`)

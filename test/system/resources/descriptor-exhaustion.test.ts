@@ -78,7 +78,7 @@ suite('out of file descriptors', { skip, timeout: 240_000 }, () => {
     await until('the script check runs', async () => runs() > before)
   })
 
-  test('checks, watches, exec, the signer and the log file fail without any, and then recover', async () => {
+  test('checks, watches, exec and the log file fail without any, and then recover', async () => {
     const rotateCa = () =>
       call('PUT', '/v1/connect/ca/configuration', {
         Provider: 'consul',
