@@ -1,7 +1,8 @@
 /** Colours for the words that state a severity. They are used only on a terminal, and not with NO_COLOR. */
+import { styleText } from 'node:util'
 import type { Io } from './command-types.ts'
 
-const COLOURS = { critical: 31, warning: 33, passing: 32, info: 36 } as const
+const COLOURS = { critical: 'red', warning: 'yellow', passing: 'green', info: 'cyan' } as const
 
 export type Paint = (severity: keyof typeof COLOURS, text: string) => string
 
@@ -11,6 +12,7 @@ export type Paint = (severity: keyof typeof COLOURS, text: string) => string
  */
 export function printPainted(io: Io, format: (paint: Paint) => string): void {
   if (!io.isTerminal || io.env.NO_COLOR || io.env.TERM === 'dumb') return io.out(format((_, text) => text))
-  const painted = format((severity, text) => `\u001b[${COLOURS[severity]}m${text}\u001b[0m`)
+  // Node would ask `process.stdout`, which commands never open.
+  const painted = format((severity, text) => styleText(COLOURS[severity], text, { validateStream: false }))
   io.outBytes(new TextEncoder().encode(`${painted}\n`))
 }

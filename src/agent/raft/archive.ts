@@ -62,18 +62,16 @@ export async function inspectState(
   return { meta: decodeMeta(meta), tally: counter.finish(), ...finder.finish(), identity: finder.identity }
 }
 
-const NAME_BYTES_MAX = 100
 const FILE_MODE = 0o644
 
 /**
  * Builds a tar archive of small files in memory.
  * @param mtime modification time of every file, in Unix seconds
- * @throws Error if a name is longer than 100 characters
+ * @throws TarError if a name is too long
  */
 export function tarOf(files: readonly { name: string; bytes: Uint8Array }[], mtime: number): Uint8Array {
   const parts: Uint8Array[] = []
   for (const { name, bytes } of files) {
-    if (name.length > NAME_BYTES_MAX) throw new Error(`${name}: file name too long for a tar archive`)
     parts.push(tarHeader({ name, size: bytes.length, mode: FILE_MODE, mtime }), bytes, tarPadding(bytes.length))
   }
   return Buffer.concat([...parts, TAR_END])

@@ -3,11 +3,14 @@
  * connect to a test server.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer, type IncomingMessage } from 'node:http'
 import { createServer as createHttps } from 'node:https'
 import { type AddressInfo, connect, createServer as createTcp, type Server } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
+import { inspect } from 'node:util'
 import type { Probe } from '../../model/catalog/check-settings.ts'
 import { runProbe } from '../probes/probes.ts'
 import { openConnection, ProxyError } from './open.ts'
@@ -109,6 +112,45 @@ test('a SOCKS proxy receives the host name, port and credentials', async () => {
   socket.destroy()
   const name = Buffer.from('shop.example').toString('hex')
   assert.deepEqual(requests, ['05020002', '01026d65027077', `050100030c${name}01bb`])
+})
+
+test('a SOCKS proxy carries requests to an IPv6 address, with a zone too', async () => {
+  const selectProxy = makeProxySelector({ HTTPS_PROXY: `socks5://me:pw@${at(socks)}` })
+  const options = { tls: TLS, protocol: 'http/1.1', timeoutMs: 60_000, signal: NEVER, selectProxy }
+  for (const host of ['2001:db8::1', '2001:db8::1%25a']) {
+    requests.length = 0
+    const { socket } = await openConnection(parseUrl(`https://[${host}]:8443/`), options)
+    socket.write('GET / HTTP/1.0\r\n\r\n')
+    assert.match(await text(socket), /direct$/)
+    assert.equal(requests[2], `0501000420010db8${'0'.repeat(23)}120fb`)
+  }
+})
+
+test('a SOCKS handshake that is refused, unanswered or impossible fails without the password', async (t) => {
+  const stopped = new AbortController()
+  let replies: string[] = []
+  const server = createTcp((socket) => {
+    socket.on('error', () => {})
+    socket.on('data', () =>
+      replies.length > 0 ? socket.write(replies.shift()!, 'hex') : stopped.abort(new Error('late')),
+    )
+  })
+  t.after(() => server.close())
+  await once(server.listen(0, LOOPBACK), 'listening')
+  for (const [password, answers, expected] of [
+    ['s3cret', ['0502', '0101'], /Authentication failed/],
+    ['s3cret', ['0500', '05050001000000000000'], /did not connect to shop.example:80: .*ConnectionRefused/],
+    ['s3cret'.repeat(50), ['0502'], /longer than 255 bytes/],
+    ['s3cret', [], /^late$/],
+  ] as const) {
+    replies = [...answers]
+    const selectProxy = makeProxySelector({ HTTP_PROXY: `socks5://me:${password}@${at(server)}` })
+    const options = { tls: TLS, protocol: '', timeoutMs: 60_000, signal: stopped.signal, selectProxy }
+    await assert.rejects(openConnection(parseUrl('http://shop.example/'), options), (error: Error) => {
+      assert.match(error.message, expected)
+      return !inspect(error, { depth: 9 }).includes('s3cret')
+    })
+  }
 })
 
 test('an unreachable proxy is reported as a proxy error', async () => {

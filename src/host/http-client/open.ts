@@ -1,6 +1,6 @@
 /**
  * Opens the connection for an HTTP request: directly to the URL's host, or to the proxy selected by the environment.
- * HTTPS requests tunnel through the proxy. Sources: Go's net/http/transport.go (dialConn); RFC 1928, 1929.
+ * HTTPS requests tunnel through the proxy. Source: Go's net/http/transport.go (dialConn).
  */
 import type { Socket } from 'node:net'
 import { systemErrorMessage } from '../../base/errno.ts'
@@ -13,7 +13,7 @@ import { DEFAULT_PORTS, fullAddress, type ProxySelector, proxyFor } from './prox
 import { ResponseReader } from './response-reader.ts'
 import { roundTrip } from './round-trip.ts'
 import { socksConnect } from './socks.ts'
-import { authorizationOf, type HttpUrl, hostAndPort } from './url.ts'
+import { asciiHost, authorizationOf, type HttpUrl, hostAndPort } from './url.ts'
 
 export interface OpenOptions {
   tls: ProbeTls
@@ -60,7 +60,8 @@ export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<So
   if (proxy === undefined) return dial(url, options)
   const socket = await dialProxy(proxy, options)
   try {
-    if (proxy.scheme === 'socks5') await socksConnect(socket, url, proxy, signal)
+    if (proxy.scheme === 'socks5')
+      await socksConnect(socket, dialTargetOf({ ...url, host: asciiHost(url.host) }), proxy, options)
     else await tunnel(socket, fullAddress(url), authorizationOf(proxy), signal)
     return socket
   } catch (error) {

@@ -10,7 +10,7 @@ import type { SnapshotMeta } from '../../core/raft/messages.ts'
 import { type GzipStreams, gunzipChunks, gzipChunks } from './gzip.ts'
 import { SnapshotError } from './snapshot.ts'
 import { decodeMeta, encodeMeta, snapshotId } from './snapshot-meta.ts'
-import { TAR_END, TarError, type TarPart, TarReader, tarHeader, tarPadding } from './tar.ts'
+import type { TarPart } from './tar.ts'
 
 const META = 'meta.json'
 const STATE = 'state.bin'
@@ -39,12 +39,16 @@ export interface ArchiveInput {
   now: WallMs
 }
 
+/** Not at a server's start, since it brings a library. */
+const loadTar = () => import('./tar.ts')
+
 /** Generates the archive lazily. */
 export function writeArchive(input: ArchiveInput, gzip?: GzipStreams): AsyncGenerator<Uint8Array> {
   return gzipChunks(writeTar(input), gzip)
 }
 
 async function* writeTar({ meta, size, state, now }: ArchiveInput): AsyncGenerator<Uint8Array> {
+  const { TAR_END, tarHeader, tarPadding } = await loadTar()
   const mtime = Math.floor(now / 1000)
   const metaBytes = encodeMeta(meta, snapshotId(meta, now), size)
   yield tarHeader({ name: META, size: metaBytes.length, mode: MODE, mtime })
@@ -81,6 +85,11 @@ export async function readArchive(
   onState: (bytes: Uint8Array) => void | Promise<void> = () => {},
   gzip?: GzipStreams,
 ): Promise<ArchiveMeta> {
+  const { TarError, TarReader } = await loadTar()
+  const tarError = (error: unknown) =>
+    error instanceof TarError
+      ? new SnapshotError(`failed to read snapshot file: failed reading snapshot: ${error.message}`, { cause: error })
+      : error
   const contents = new Contents()
   const tar = new TarReader()
   for await (const chunk of gunzipChunks(archive, (reason) => new SnapshotError(reason), gzip)) {
@@ -101,11 +110,6 @@ export async function readArchive(
     throw tarError(error)
   }
   return contents.finish()
-}
-
-function tarError(error: unknown): unknown {
-  if (!(error instanceof TarError)) return error
-  return new SnapshotError(`failed to read snapshot file: failed reading snapshot: ${error.message}`, { cause: error })
 }
 
 /** Hashes the archive's files, and buffers all but the state. */

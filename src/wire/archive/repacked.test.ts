@@ -76,7 +76,7 @@ test('a member in two folders is refused, as is an excess of what is skipped', a
   await assert.rejects(read(withPrefix(...Array(17).fill(entry('0', '._a')))), /unexpected file "._a"/)
   const excess = /more than \d+ bytes of directories, extended headers and padding/
   await assert.rejects(read(withPrefix(...Array(9000).fill(entry('5', 'a/'))), 1 << 20), excess)
-  await assert.rejects(read(withPrefix(entry('x', 'a', '', (header) => header.write('7', 124)))), excess)
+  await assert.rejects(read(withPrefix(entry('x', 'a', '', (header) => header.write('7', 124)))), /entry larger than/)
   await assert.rejects(read(gzipSync(Buffer.concat([gunzipSync(ORIGINAL), Buffer.alloc(5 << 20)]))), excess)
 })
 

@@ -48,7 +48,7 @@ export async function prepareProcess(): Promise<void> {
 
 async function loadModules(): Promise<void> {
   const source = new URL('../../../src/', import.meta.url)
-  for (const path of globSync(['agent/**/*.ts', 'serve/grpc/*.ts'], { cwd: source })) {
+  for (const path of globSync(['agent/**/*.ts', 'serve/grpc/*.ts', 'wire/archive/*.ts'], { cwd: source })) {
     if (UNUSED.test(path)) continue
     const file = new URL(path, source)
     for (const [, target] of readFileSync(file, 'utf8').matchAll(/\bimport\('(\..+?)'\)/g))
