@@ -4,6 +4,7 @@
  */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import { connect, type Socket } from 'node:net'
+import { makePool, openRequest } from '../host/http-client/node-http.ts'
 import { type TlsClientOptions, upgradeToTls } from '../host/tls/tls.ts'
 
 export interface TlsOptions {
@@ -21,7 +22,6 @@ interface ClientOptions {
 }
 
 const HTTPS_PORT = 443
-const http = process.getBuiltinModule('node:http')
 
 /**
  * TLS options and connection pool of each client. Never shared, so that a connection is not reused under other
@@ -36,10 +36,10 @@ export function openHttps(settings: RequestOptions, options: ClientOptions, sock
   const { socketPath: path, signal = new AbortController().signal } = settings
   const [host, port] = [settings.host ?? 'localhost', Number(settings.port ?? HTTPS_PORT)]
   const dial = () => (path === undefined ? connect({ host, port, noDelay: true }) : connect({ path }))
-  return http.request({
+  return openRequest({
     ...settings,
     defaultPort: HTTPS_PORT,
-    agent: socket === undefined ? client.pool : undefined,
+    pool: socket === undefined ? client.pool : undefined,
     createConnection(_, done) {
       upgradeToTls(socket ?? dial().on('error', () => {}), { ...client.tls, host }, signal).then(
         (verified) => done(null, verified),
@@ -54,11 +54,4 @@ function tlsOf({ ca, cert = '', key = '', serverName = '', verify }: TlsOptions 
   // An empty list would select the system CAs, but an empty CA directory must trust nothing.
   const credentials = { ca: ca?.length === 0 ? [''] : (ca ?? []), cert, key }
   return { credentials, serverName, skipVerify: !verify, protocol: '' }
-}
-
-/** Delegates to the request's `createConnection`, which Node otherwise ignores when an agent is set. */
-function makePool(): Agent {
-  const pool = new http.Agent({ keepAlive: true })
-  pool.createConnection = (request, done) => request.createConnection?.(request, done!)
-  return pool
 }

@@ -9,6 +9,7 @@ import type { ApiRequest, ApiResponse, Transport } from '../api/transport/client
 import { systemErrorMessage } from '../base/errno.ts'
 import { quoteGo } from '../base/go/flags.ts'
 import { joinHostPort } from '../base/net/host-port.ts'
+import { makePool, openRequest, readBody, send } from '../host/http-client/node-http.ts'
 import { alertOf } from '../host/tls/alerts.ts'
 import type { TlsOptions } from './https.ts'
 
@@ -99,7 +100,6 @@ async function sendOnce(request: ApiRequest, options: TransportOptions): Promise
 
 /** Node notices that an idle connection was closed only when it polls for I/O, which it does between two immediates. */
 async function isStillOpen(unsent: ClientRequest): Promise<boolean> {
-  unsent.on('error', () => {})
   await setImmediate()
   await setImmediate()
   return !unsent.destroyed && unsent.socket?.readyState === 'open'
@@ -189,70 +189,20 @@ function resolveLocation(url: string, location: string): string {
   return folder.slice(0, folder.lastIndexOf('/') + 1) + location
 }
 
-/**
- * Importing node:http initializes all its exports, including the `fetch` implementation, which costs 60 ms and 16 MB on
- * Node 26. Loading it as a builtin module costs 5 ms.
- */
-function openPlain(settings: RequestOptions, { keepAlive }: TransportOptions, socket?: Socket): ClientRequest {
-  const http = process.getBuiltinModule('node:http')
-  if (socket !== undefined) return http.request({ ...settings, createConnection: () => socket })
-  // Most commands make a single request and do not need keep-alive.
-  if (!keepAlive) return http.request({ ...settings, agent: false })
-  plainPool ??= new http.Agent({ keepAlive })
-  return http.request({ ...settings, agent: plainPool })
-}
-
-/** Idle connections in the pool do not keep the process alive. */
 let plainPool: Agent | undefined
 
-function exchange(sent: ClientRequest, request: ApiRequest): Promise<ApiResponse> {
-  return new Promise((resolve, reject) => {
-    sent.on('error', reject)
-    sent.on('response', (response) => {
-      if (request.streamed && response.statusCode === 200) {
-        const header = (name: string) => {
-          const value = response.headers[name.toLowerCase()]
-          return value === undefined ? null : String(value)
-        }
-        resolve({ status: 200, header, body: new Uint8Array(0), chunks: response })
-        return
-      }
-      const chunks: Uint8Array[] = []
-      response.on('data', (chunk: Uint8Array) => chunks.push(chunk))
-      response.on('error', reject)
-      response.on('end', () =>
-        resolve({
-          status: response.statusCode ?? 0,
-          header(name) {
-            const value = response.headers[name.toLowerCase()]
-            return value === undefined ? null : String(value)
-          },
-          body: Buffer.concat(chunks),
-        }),
-      )
-    })
-    if (request.body === undefined) sent.end()
-    else if (typeof request.body !== 'string' && !(request.body instanceof Uint8Array)) {
-      sendChunks(sent, request.body).catch((error: Error) => sent.destroy(error))
-    } else {
-      const body = typeof request.body === 'string' ? Buffer.from(request.body) : request.body
-      sent.setHeader('Content-Length', body.length)
-      sent.end(body)
-    }
-  })
+function openPlain(settings: RequestOptions, { keepAlive }: TransportOptions, socket?: Socket): ClientRequest {
+  // Most commands make a single request and do not need keep-alive.
+  if (keepAlive) plainPool ??= makePool()
+  return openRequest({ ...settings, socket, pool: keepAlive ? plainPool : undefined })
 }
 
-async function sendChunks(sent: ClientRequest, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  let resume = () => {}
-  sent.on('drain', () => resume()).on('close', () => resume())
-  for await (const chunk of chunks) {
-    if (sent.destroyed) return
-    if (sent.write(chunk)) continue
-    await new Promise<void>((done) => {
-      resume = done
-    })
-  }
-  sent.end()
+async function exchange(sent: ClientRequest, request: ApiRequest): Promise<ApiResponse> {
+  const response = await send(sent, request.body)
+  const status = response.statusCode ?? 0
+  const header = (name: string) => response.headers[name.toLowerCase()]?.toString() ?? null
+  if (request.streamed && status === 200) return { status, header, body: new Uint8Array(0), chunks: response }
+  return { status, header, body: await readBody(response) }
 }
 
 interface Target {

@@ -23,6 +23,13 @@ test("Go's ParseBool has one implementation", () => {
   assert.deepEqual(filesWith(/'TRUE'|\|TRUE\b|[(|]t\|true\b/), ['src/base/go/flags.ts'])
 })
 
+test("Node's HTTP clients are each used in one file", () => {
+  const named = String.raw`import \{[^}]*\b(Agent|get|request|connect)\b[^}]*\} from`
+  const using = (name: string) => new RegExp(String.raw`(${named} |getBuiltinModule\(|import\()'node:${name}'`)
+  assert.deepEqual(filesWith(using('https?')), ['src/host/http-client/node-http.ts'])
+  assert.deepEqual(filesWith(using('http2')), ['src/host/http2/client.ts'])
+})
+
 /** Boundaries at which the errors of another program arrive with nothing but their text. */
 const FOREIGN_ERRORS = [
   'src/cli/commands/config.ts', // HTTP response bodies

@@ -1,10 +1,8 @@
 /** Reads a running Envoy's configuration and health from its admin API. */
-import { once } from 'node:events'
-import { get, type IncomingMessage } from 'node:http'
-import { json } from 'node:stream/consumers'
 import { mergeAll } from '../../base/data/lists.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { splitHostPort } from '../../base/net/host-port.ts'
+import { openRequest, readBody, send } from '../../host/http-client/node-http.ts'
 import type { Cluster, Listener, RouteConfiguration } from '../../model/envoy/types.ts'
 
 const TIMEOUT_MS = 30_000
@@ -51,11 +49,10 @@ interface ClusterStatuses {
 
 async function read<T>(endpoint: string, path: string): Promise<T> {
   try {
-    const request = get({ ...splitHostPort(endpoint), path, agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) })
-    const [response] = (await once(request, 'response')) as [IncomingMessage]
-    // A timeout during the body also fails the response.
-    request.on('error', () => {})
-    if (response.statusCode === 200) return (await json(response)) as T
+    const response = await send(
+      openRequest({ ...splitHostPort(endpoint), path, signal: AbortSignal.timeout(TIMEOUT_MS) }),
+    )
+    if (response.statusCode === 200) return JSON.parse(String(await readBody(response))) as T
     response.destroy()
     throw new Error(`status ${response.statusCode}`)
   } catch (error) {

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import { messageOf } from '../../base/message-of.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { HttpResponse, RelayRequest } from '../host.ts'
+import { openRequest, send } from './node-http.ts'
 import { openConnection } from './open.ts'
 import { describeRequestError } from './request-error.ts'
 import { asciiHost, authorizationOf, type HttpUrl, parseUrl, requestTarget } from './url.ts'
@@ -31,7 +32,7 @@ export async function relayRequest(request: RelayRequest): Promise<HttpResponse>
     const tls = { skipVerify: false, serverName: '' }
     const opened = await openConnection(url, { tls, timeoutMs: request.timeoutMs, signal, protocol: 'http/1.1' })
     socket = opened.socket
-    const response = await send(request, url, opened.socket, opened.proxy, signal)
+    const response = await forward(request, url, opened.socket, opened.proxy, signal)
     const length = Number(response.headers['content-length'] ?? 0)
     if (length > request.bodyBytesMax)
       throw new Error(`response body of ${length} bytes exceeds ${request.bodyBytesMax} bytes`)
@@ -50,7 +51,7 @@ export async function relayRequest(request: RelayRequest): Promise<HttpResponse>
   }
 }
 
-function send(
+function forward(
   { headers }: RelayRequest,
   url: HttpUrl,
   socket: Socket,
@@ -64,18 +65,8 @@ function send(
   if (proxy !== undefined && proxy.authorization !== '') sent.push('Proxy-Authorization', proxy.authorization)
   sent.push('Connection', 'close')
   const origin = proxy === undefined ? '' : `${url.scheme}://${url.host}`
-  return new Promise((resolve, reject) => {
-    const request = process.getBuiltinModule('node:http').request({
-      method: 'GET',
-      path: origin + requestTarget(url),
-      headers: sent,
-      setHost: false,
-      signal,
-      createConnection: () => socket,
-      maxHeaderSize: HEAD_BYTES_MAX,
-    })
-    request.once('response', resolve).on('error', reject).end()
-  })
+  const path = origin + requestTarget(url)
+  return send(openRequest({ socket, path, headers: sent, setHost: false, signal, maxHeaderSize: HEAD_BYTES_MAX }))
 }
 
 /** Removes the hop-by-hop headers. */

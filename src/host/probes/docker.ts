@@ -3,11 +3,11 @@
  * Sources: https://docs.docker.com/engine/api/v1.40/#tag/Exec; Consul's agent/checks/docker.go.
  */
 
-import { request } from 'node:http'
 import { messageOf } from '../../base/message-of.ts'
 import { timeoutSignal } from '../../base/time/timers.ts'
 import type { Probe, ProbeResult } from '../../model/catalog/check-settings.ts'
 import { type EngineAddress, engineAt } from '../http-client/engine-address.ts'
+import { openRequest, send } from '../http-client/node-http.ts'
 import { dialTcp } from '../net/dial.ts'
 import { DEFAULT_DOCKER_HOST } from '../process/platform/os.ts'
 import { dialErrorText } from './errors.ts'
@@ -59,39 +59,23 @@ async function callEngine(
   body?: unknown,
   bytesMax = REPLY_BYTES_MAX,
 ): Promise<Reply> {
-  const toError = (error: unknown) => {
-    const where = 'socketPath' in at ? at.socketPath : `${at.host}:${at.port}`
-    const network = 'socketPath' in at ? 'unix' : 'tcp'
+  try {
+    const connection = 'socketPath' in at ? at : { socket: await dialTcp(at, DIAL_MS, signal) }
+    const text = body === undefined ? undefined : JSON.stringify(body)
+    const headers = { Host: 'docker', ...(text !== undefined && { 'Content-Type': 'application/json' }) }
+    const response = await send(openRequest({ ...connection, path: base + path, method, headers, signal }), text)
+    const tail = new Tail(bytesMax)
+    response.on('data', (chunk: Uint8Array) => tail.add(chunk))
+    // A body that is cut off counts: the engine is known to reset the connection when the command exits.
+    await new Promise((closed) => response.on('error', () => {}).on('close', closed))
+    signal.throwIfAborted()
+    return { status: response.statusCode ?? 0, body: tail }
+  } catch (error) {
+    const [network, where] =
+      'socketPath' in at ? (['unix', at.socketPath] as const) : (['tcp', `${at.host}:${at.port}`] as const)
     const reason = signal.aborted ? 'timed out' : dialErrorText(network, where, error)
-    return new Error(`docker engine: ${method} ${path}: ${reason}`)
+    throw new Error(`docker engine: ${method} ${path}: ${reason}`)
   }
-  const connectOptions =
-    'socketPath' in at
-      ? { ...at, agent: false as const }
-      : await dialTcp(at, DIAL_MS, signal).then(
-          (socket) => ({ createConnection: () => socket }),
-          (error: unknown) => Promise.reject(toError(error)),
-        )
-  return new Promise((resolve, reject) => {
-    const text = body === undefined ? '' : JSON.stringify(body)
-    const headers = {
-      Host: 'docker',
-      ...(text === '' ? {} : { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(text) }),
-    }
-    let hasResponse = false
-    const sent = request({ ...connectOptions, path: base + path, method, headers, signal }, (response) => {
-      hasResponse = true
-      const reply = { status: response.statusCode ?? 0, body: new Tail(bytesMax) }
-      response.on('data', (chunk: Uint8Array) => reply.body.add(chunk))
-      response.on('error', () => {})
-      response.on('close', () => (signal.aborted ? reject(new Error('timed out')) : resolve(reply)))
-    })
-    sent.on('error', (error: NodeJS.ErrnoException) => {
-      // The engine is known to reset the connection when the command exits.
-      if (!hasResponse || error.code !== 'ECONNRESET') reject(toError(error))
-    })
-    sent.end(text)
-  })
 }
 
 function statusError({ status, body }: Reply, what: string, container: string): Error {

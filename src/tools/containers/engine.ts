@@ -2,11 +2,11 @@
  * A client of the API that Docker and Podman share. It sends only GET requests, so that it works through a filtering
  * proxy, and names no API version, since Docker 29 refuses old ones. Source: https://docs.docker.com/reference/api/engine/
  */
-import { Agent, get, type IncomingMessage } from 'node:http'
 import { hostname } from 'node:os'
 import { messageOf } from '../../base/message-of.ts'
 import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import { engineAt } from '../../host/http-client/engine-address.ts'
+import { makePool, type NodeResponse, openRequest, readBody, send } from '../../host/http-client/node-http.ts'
 import type { Inspection } from './core/container.ts'
 import { SOCKET_PROBLEMS, type SocketProblem, socketProblem } from './socket-problem.ts'
 
@@ -77,20 +77,20 @@ export class EngineError extends Error {
 /** @param signal ends all requests @throws Error if the address is invalid */
 export function openEngine(address: string, signal: AbortSignal): Engine {
   const { at, base } = engineAt(address)
-  const agent = new Agent({ keepAlive: true })
+  const pool = makePool()
   const socketPath = 'socketPath' in at ? at.socketPath : undefined
   const failure = (error: unknown) => new EngineError(address, error, socketProblem(error, socketPath))
 
   /** The deadline ends with `read`. */
-  async function request<T>(path: string, read: (response: IncomingMessage) => Promise<T>): Promise<T> {
-    const sent = get({ ...at, agent, signal, path: base + path, headers: { Host: 'docker' } })
+  async function request<T>(path: string, read: (response: NodeResponse) => Promise<T>): Promise<T> {
+    const sent = openRequest({ ...at, pool, signal, path: base + path, headers: { Host: 'docker' } })
     let isLate = false
     const timer = setTimeout(() => {
       isLate = true
       sent.destroy()
     }, REQUEST_MS)
     try {
-      return await read(await new Promise((resolve, reject) => sent.on('response', resolve).on('error', reject)))
+      return await read(await send(sent))
     } catch (error) {
       sent.destroy()
       throw failure(isLate ? `no response within ${REQUEST_MS / 1000} s` : error)
@@ -138,15 +138,8 @@ export function openEngine(address: string, signal: AbortSignal): Engine {
   }
 }
 
-async function jsonOf<T>(response: IncomingMessage): Promise<T> {
-  const chunks: Buffer[] = []
-  let size = 0
-  for await (const chunk of response as AsyncIterable<Buffer>) {
-    size += chunk.length
-    if (size > RESPONSE_BYTES_MAX) throw new Error(`the response has over ${RESPONSE_BYTES_MAX >> 20} MiB`)
-    chunks.push(chunk)
-  }
-  const text = Buffer.concat(chunks).toString()
+async function jsonOf<T>(response: NodeResponse): Promise<T> {
+  const text = String(await readBody(response, RESPONSE_BYTES_MAX))
   if (response.statusCode !== 200) throw new Error(`status ${response.statusCode}: ${text.trim().slice(0, 200)}`)
   return JSON.parse(text) as T
 }
@@ -165,7 +158,7 @@ function containerIdOf({ Type, Action, Actor }: RawEvent): string | undefined {
   return isAttachment ? (Actor?.Attributes?.container ?? Actor?.ID) : undefined
 }
 
-async function* eventsOf(response: IncomingMessage): AsyncGenerator<EngineEvent> {
+async function* eventsOf(response: NodeResponse): AsyncGenerator<EngineEvent> {
   let rest = ''
   for await (const text of response.setEncoding('utf8') as AsyncIterable<string>) {
     const lines = text.split('\n')
