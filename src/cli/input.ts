@@ -41,7 +41,12 @@ export function readTextFile(path: string, errorPrefix = '', read = readPath): s
 
 /** Refuses a legacy encoding: its letters would be stored as replacement characters, and the code page is unknown. */
 function decodeText(bytes: Uint8Array, name: string): string {
-  const text = textOfFile(bytes)
+  let text: string
+  try {
+    text = textOfFile(bytes)
+  } catch (error) {
+    throw new InputError(`${name}: ${messageOf(error)}`)
+  }
   const invalid = /\p{Surrogate}/u.exec(text)
   if (invalid === null) return text
   const line = text.slice(0, invalid.index).split('\n').length

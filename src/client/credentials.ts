@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import type { TokenSource } from '../api/transport/token.ts'
 import { codeOf, openError } from '../base/errno.ts'
 import { messageOf } from '../base/message-of.ts'
-import { textOfFile } from '../base/text/file-text.ts'
+import { decodeByMark, textOfFile } from '../base/text/file-text.ts'
+import { withLineFeeds } from '../base/text/pem.ts'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -96,7 +97,8 @@ const TOKEN_PROBLEMS: readonly [pattern: RegExp, problem: string][] = [
 
 export function readFolder(path: string): string[] {
   try {
-    return readdirSync(path).map((name) => textOfFile(readFileSync(join(path, name))))
+    // Not every file in it need be text.
+    return readdirSync(path).map((name) => decodeByMark(readFileSync(join(path, name))))
   } catch (error) {
     throw new ClientConfigError(`Error loading CA Path: ${openError(error, path)}`)
   }
@@ -106,13 +108,14 @@ export function readText(path: string, errorPrefix: string): string {
   try {
     return textOfFile(readFileSync(path))
   } catch (error) {
-    throw new ClientConfigError(`${errorPrefix === '' ? '' : `${errorPrefix}: `}${openError(error, path)}`)
+    const reason = codeOf(error) === undefined ? `read ${path}: ${messageOf(error)}` : openError(error, path)
+    throw new ClientConfigError(`${errorPrefix === '' ? '' : `${errorPrefix}: `}${reason}`)
   }
 }
 
 /** Reads a client certificate and its key. A pair that TLS rejects is reported with Go's messages, not OpenSSL's. */
 export function readKeyPair(certFile: string, keyFile: string): { cert: string; key: string } {
-  const pair = { cert: readText(certFile, ''), key: readText(keyFile, '') }
+  const pair = { cert: withLineFeeds(readText(certFile, '')), key: withLineFeeds(readText(keyFile, '')) }
   try {
     // Loaded here, because most commands use no TLS.
     process.getBuiltinModule('node:tls').createSecureContext({ ...pair, ca: [] })

@@ -5,7 +5,8 @@
 
 import { createHash } from 'node:crypto'
 import { formatUuid, uuid } from '../../base/random.ts'
-import { isBlank, textOfFile } from '../../base/text/file-text.ts'
+import { decodeByMark, isBlank } from '../../base/text/file-text.ts'
+import { lookalikeRemedy } from '../../base/text/lookalikes.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -23,10 +24,11 @@ export async function findNodeId(
 ): Promise<string> {
   const stored = await disk.readFile(NODE_ID_FILE)
   if (config.nodeId === '' && stored !== undefined) {
-    const id = textOfFile(stored).trim().toLowerCase()
+    const id = decodeByMark(stored).trim().toLowerCase()
     if (UUID.test(id)) return id
     const file = `${NODE_ID_FILE} in ${config.dataDir}`
-    if (!isBlank(stored)) throw new ConsulError('refused', `${file} does not hold a node id: ${id}`)
+    if (!isBlank(stored))
+      throw new ConsulError('refused', `${file} does not hold a node id: ${id}${lookalikeRemedy(/\0/.exec(id)?.[0])}`)
     // A server's ID is its identity in Raft. With a new one, it would no longer count toward the quorum.
     if (config.server) throw new ConsulError('refused', `${file} is empty: ${RESTORE_SERVER_ID}`)
     host.log.warn('the node ID file is empty, generating a new ID', { file })

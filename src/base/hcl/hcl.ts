@@ -65,19 +65,21 @@ function treeOf(text: string, { commentsEndAtLf = false }: HclOptions, slice: Sl
   return JSON_START.test(text) ? treeOfJson(text, slice) : parseTree(text, commentsEndAtLf, slice)
 }
 
+const HIDDEN_AFTER_CR =
+  'a carriage return (CR) alone does not end a comment, so the text after it would be ignored; end lines with LF or CR LF'
+
 /**
- * The position of the first token that follows a comment ending in a bare CR, and that `commentsEndAtLf` would
- * therefore treat as part of that comment; undefined if there is none.
- * @throws HclError for characters that no HCL text may contain
+ * @throws HclError at the first token that follows a comment ending in a bare CR, and that `commentsEndAtLf` would
+ *   therefore treat as part of that comment
  */
-export function* hiddenAfterCr(text: string, slice: SliceCounter): Slices<Position | undefined> {
-  if (JSON_START.test(text) || !/\r(?!\n)/.test(text)) return undefined
+export function* refuseHiddenAfterCr(text: string, slice: SliceCounter): Slices<void> {
+  if (JSON_START.test(text) || !/\r(?!\n)/.test(text)) return
   const [toCr, toLf] = [new Tokens(text), new Tokens(text, true)]
   for (;;) {
     if (slice.full()) yield
     const [token, other] = [toCr.next(), toLf.next()]
-    if (token.line !== other.line || token.column !== other.column) return token
-    if (token.type === 'EOF' || token.type === 'ILLEGAL') return undefined
+    if (token.line !== other.line || token.column !== other.column) throw new HclError(token, HIDDEN_AFTER_CR)
+    if (token.type === 'EOF' || token.type === 'ILLEGAL') return
   }
 }
 

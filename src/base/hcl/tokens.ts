@@ -202,6 +202,8 @@ export class Tokens {
       return 'HEREDOC' as const
     }
     if (this.#at >= text.length) return fail('heredoc not terminated')
+    if (text[this.#at] === '\r')
+      return fail('invalid characters in heredoc anchor: a carriage return (CR) alone; end lines with LF or CR LF')
     if (text[this.#at] !== '\n') return fail('invalid characters in heredoc anchor')
     if (name === '') return fail('zero-length heredoc anchor')
     for (let lineStart = this.#at + 1; ;) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from '../../../test/support/fast-check.ts'
-import { textOfFile } from './file-text.ts'
+import { decodeByMark, textOfFile } from './file-text.ts'
 
 const utf16 = (text: string) => Buffer.from(text, 'utf16le')
 const swapped = (text: string) => Buffer.from(utf16(text)).swap16()
@@ -10,13 +10,11 @@ const encoders: Record<string, (text: string) => Buffer> = {
   'UTF-8 with a BOM': (text) => Buffer.from(`\ufeff${text}`),
   'UTF-16, little-endian, with a BOM': (text) => utf16(`\ufeff${text}`),
   'UTF-16, big-endian, with a BOM': (text) => swapped(`\ufeff${text}`),
-  'UTF-16, little-endian': utf16,
-  'UTF-16, big-endian': swapped,
 }
 
 for (const [encoding, save] of Object.entries(encoders)) {
   test(`decodes a file saved as ${encoding}`, async () => {
-    const text = fc.string({ unit: 'grapheme' }).map((rest) => `{${rest.replaceAll('\r', '')}`)
+    const text = fc.string({ unit: 'grapheme' }).map((rest) => `{"${rest}\r`)
     await fc.assert(fc.property(text, (written) => assert.equal(textOfFile(save(written)), written)))
   })
 }
@@ -27,11 +25,13 @@ test('decodes empty and single-byte files', () => {
   assert.equal(textOfFile(Uint8Array.of(0)), '\0')
 })
 
-test('converts CR-only line endings in every encoding', () => {
-  for (const save of Object.values(encoders)) {
-    assert.equal(textOfFile(save('# note\ra = 1\r')), '# note\na = 1\n')
-    assert.equal(textOfFile(save('# note\ra = 1\n')), '# note\na = 1\n')
-    for (const unchanged of ['a = 1\r\nb = 2\r\n', 'a = "x\r"\nb = 2\n'])
-      assert.equal(textOfFile(save(unchanged)), unchanged)
+test('UTF-16 without a byte-order mark is refused with the cause, and never guessed', () => {
+  for (const bytes of [utf16('12'), swapped('12')]) {
+    assert.throws(() => textOfFile(bytes), /UTF-16 without a byte-order mark: save it as UTF-8/)
+    assert.equal(decodeByMark(bytes), bytes.toString())
   }
+})
+
+test('null bytes elsewhere are left to the parsers: after a PEM block, or in a file that a power cut has zeroed', () => {
+  for (const text of ['-----END CERTIFICATE-----\n\0', '\0\0\0\0']) assert.equal(textOfFile(Buffer.from(text)), text)
 })

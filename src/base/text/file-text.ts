@@ -1,50 +1,38 @@
 /**
- * Decodes text files written by people, such as configuration: UTF-8 with or without a byte-order mark, or UTF-16 as
- * written by PowerShell's `>`. CR-only line endings become LF. Not for data that must be preserved byte for byte, such
- * as KV values.
+ * Decodes text files written by people, such as configuration. A byte-order mark names the encoding, as in the files of
+ * Notepad and PowerShell's `>`; without one it is UTF-8. Line endings are left to the parsers.
  */
 import { textFromBytes } from './text.ts'
 
-const UTF8_BOM = [0xef, 0xbb, 0xbf]
+const MARKS = [
+  { encoding: 'utf-8', bytes: [0xef, 0xbb, 0xbf] },
+  { encoding: 'utf-16le', bytes: [0xff, 0xfe] },
+  { encoding: 'utf-16be', bytes: [0xfe, 0xff] },
+] as const
 
+export const markOf = (start: Uint8Array) => MARKS.find(({ bytes }) => bytes.every((byte, at) => start[at] === byte))
+
+/** Never fails, so it suits content that may not be text. Invalid UTF-8 is kept as `textFromBytes` keeps it. */
+export function decodeByMark(bytes: Uint8Array): string {
+  const mark = markOf(bytes)
+  if (mark === undefined || mark.encoding === 'utf-8') return textFromBytes(bytes.subarray(mark?.bytes.length))
+  return new TextDecoder(mark.encoding).decode(bytes)
+}
+
+/** @throws Error for what UTF-16 without a mark decodes to, in which no parser would find the cause */
 export function textOfFile(bytes: Uint8Array): string {
-  return withLineFeeds(decodeFile(bytes))
+  const text = decodeByMark(bytes)
+  if (!/^(\0[^\0]|[^\0]\0)/.test(text)) return text
+  throw new Error('the text has null bytes, like UTF-16 without a byte-order mark: save it as UTF-8')
 }
 
-const BARE_CR = /\r(?!\n)/g
-
-/** Converts bare CR to LF if most lines end that way. Otherwise a stray CR is treated as content. */
-export function withLineFeeds(text: string): string {
-  const bare = text.match(BARE_CR)?.length ?? 0
-  return bare > 0 && bare >= text.split('\n').length - 1 ? text.replace(BARE_CR, '\n') : text
-}
-
-const hasUtf8Bom = (bytes: Uint8Array) => UTF8_BOM.every((byte, i) => bytes[i] === byte)
-
-/** Whether the file has no byte-order mark and is not UTF-16. Consul reads no other configuration file. */
-export const isPlainUtf8 = (bytes: Uint8Array): boolean => !hasUtf8Bom(bytes) && encodingOf(bytes) === 'utf-8'
-
-function decodeFile(bytes: Uint8Array): string {
-  if (hasUtf8Bom(bytes)) return textFromBytes(bytes.subarray(UTF8_BOM.length))
-  const encoding = encodingOf(bytes)
-  // TextDecoder strips the byte-order mark.
-  return encoding === 'utf-8' ? textFromBytes(bytes) : new TextDecoder(encoding).decode(bytes)
-}
-
-/** For a file that may be too large to hold. Line endings stay as they are. */
+/** For a file that may be too large to hold. */
 export async function* textOfChunks(chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): AsyncGenerator<string> {
   let decoder: InstanceType<typeof TextDecoder> | undefined
   for await (const chunk of chunks) {
-    decoder ??= new TextDecoder(encodingOf(chunk))
+    decoder ??= new TextDecoder(markOf(chunk)?.encoding)
     yield decoder.decode(chunk, { stream: true })
   }
-}
-
-function encodingOf([first, second]: Uint8Array): 'utf-8' | 'utf-16le' | 'utf-16be' {
-  // Configuration starts with an ASCII character, so a zero byte next to it indicates UTF-16 without a byte-order mark.
-  if ((first === 0xff && second === 0xfe) || (first !== 0 && second === 0)) return 'utf-16le'
-  if ((first === 0xfe && second === 0xff) || (first === 0 && second !== 0 && second !== undefined)) return 'utf-16be'
-  return 'utf-8'
 }
 
 /** Whether a file has only white space and zero bytes, as one that was being written during a power cut may. */

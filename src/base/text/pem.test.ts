@@ -20,3 +20,8 @@ test('certificates are neither empty nor have headers', () => {
     ['AA=='],
   )
 })
+
+test('the lines of a block end in LF, whatever they ended in', () => {
+  for (const end of ['\n', '\r\n', '\r', '\r\r\n'])
+    assert.equal(pemBlocks(block('A', `${end}AA==${end}`))[0]!.text, block('A', '\nAA==\n'))
+})

@@ -5,12 +5,15 @@ export interface PemBlock {
   type: string
   /** Everything between the BEGIN and END lines. */
   body: string
-  /** The whole block, without a final newline. */
+  /** The whole block, without a final newline. Its lines end in LF. */
   text: string
 }
 
 const FENCE = '-----'
 const BEGIN = `${FENCE}BEGIN `
+
+/** RFC 7468 allows CRLF, CR and LF, but OpenSSL finds no block whose lines end in CR. */
+export const withLineFeeds = (pem: string) => pem.replace(/\r+\n?/g, '\n')
 
 export function pemBlocks(text: string): PemBlock[] {
   const blocks: PemBlock[] = []
@@ -22,7 +25,12 @@ export function pemBlocks(text: string): PemBlock[] {
     const endLine = `${FENCE}END ${type}${FENCE}`
     const isWhole = type !== '' && text.startsWith(endLine, bodyEnd)
     const end = isWhole ? bodyEnd + endLine.length : typeEnd
-    if (isWhole) blocks.push({ type, body: text.slice(typeEnd + FENCE.length, bodyEnd), text: text.slice(start, end) })
+    if (isWhole)
+      blocks.push({
+        type,
+        body: text.slice(typeEnd + FENCE.length, bodyEnd),
+        text: withLineFeeds(text.slice(start, end)),
+      })
     start = text.indexOf(BEGIN, end)
   }
   return blocks

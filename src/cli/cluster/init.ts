@@ -128,7 +128,7 @@ function adoptedAuthority({ tls }: RuntimeConfig, caFile: string, keyFile: strin
   } catch (cause) {
     throw new Error(`the agents do not trust the CA in ${caFile}, or it has expired`, { cause })
   }
-  const given = certificateBlocks(text).map((block) => new X509Certificate(block.text.replaceAll('\r', '')))
+  const given = certificateBlocks(text).map((block) => new X509Certificate(block.text))
   const Chain = given.filter((each) => !each.checkIssued(each)).map(String)
   return { Roots: [...new Set([certificate, ...trusted])], Chain, key: pemOfKey(key) }
 }

@@ -1,6 +1,8 @@
 /** `consul acl policy`: manages named sets of ACL rules. */
 import type { Consul } from '../../api/index.ts'
 import { quoteGo } from '../../base/go/quote.ts'
+import { refuseHiddenAfterCr } from '../../base/hcl/hcl.ts'
+import { drain, SliceCounter } from '../../base/slices.ts'
 import { emptyNameRules, emptyNameText, unknownRuleWords } from '../../model/acl/rule-words.ts'
 import { requireFound, runWithAgent, withContext } from '../acl/errors.ts'
 import { policyId } from '../acl/ids.ts'
@@ -31,6 +33,13 @@ async function idByName({ acl }: Consul, name: string): Promise<string> {
   return (await requireFound(`Failed to find policy with name ${name}`, `No such policy with name: ${name}`, found)).ID
 }
 
+/** Consul's servers would accept rules that a comment hides, so the command refuses them itself. */
+async function readRules(io: Io, source: string | undefined): Promise<string> {
+  const rules = readTextArgument(io, source)
+  drain(refuseHiddenAfterCr(rules, new SliceCounter()))
+  return rules
+}
+
 /** Call it before a write, since a misspelled `policy` is also why the servers refuse the rules. */
 function warnAboutRules(io: Io, rules = ''): void {
   for (const { word, line, likely } of unknownRuleWords(rules)) {
@@ -59,7 +68,7 @@ const create = command({
       return help()
     }
     return runWithAgent(io, flags, async ({ acl }) => {
-      const Rules = await withContext('Error loading rules', (async () => readTextArgument(io, flags.rules))())
+      const Rules = await withContext('Error loading rules', readRules(io, flags.rules))
       warnAboutRules(io, Rules)
       const created = acl.policies.create({ Name, Description, Rules, Datacenters })
       return showPolicy(io, flags, await withContext('Failed to create new policy', created))
@@ -123,7 +132,7 @@ const update = command({
     return runWithAgent(io, flags, async (consul) => {
       const { policies } = consul.acl
       const ID = await idOf(consul, flags)
-      const Rules = await withContext('Error loading data source', (async () => readTextArgument(io, flags.rules))())
+      const Rules = await withContext('Error loading data source', readRules(io, flags.rules))
       const given = { ID, Name: name, Description: description ?? '', Rules, Datacenters }
       const wanted = async () => {
         if (flags['no-merge']) return given

@@ -1,8 +1,10 @@
 /** Finds the address at which Envoy reaches the agent's xDS server, and the CA that verifies it. */
+
 import { lookup } from 'node:dns/promises'
 import type { Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { socketPath, splitHostPort } from '../../base/net/host-port.ts'
+import { withLineFeeds } from '../../base/text/pem.ts'
 import { readFolder, readText } from '../../client/credentials.ts'
 import type { BootstrapOptions, HostPort } from '../../core/xds/bootstrap/options.ts'
 import type { Io } from '../command.ts'
@@ -23,7 +25,7 @@ export async function xdsAddress(
   const readCa = () => {
     const certificates = file ? [readText(file, 'Error loading CA File')] : folder ? readFolder(folder) : []
     if (certificates.length === 0) throw new Error(`No CA certificate to verify the agent's gRPC port with: ${NO_CA}`)
-    return certificates.map((pem) => `${pem.trimEnd()}\n`).join('')
+    return certificates.map((pem) => `${withLineFeeds(pem).trimEnd()}\n`).join('')
   }
 
   const address = flags['grpc-addr'] || (await discover(consul, Boolean(file || folder), io))

@@ -13,8 +13,8 @@ import {
   HclError,
   type HclObject,
   type HclValue,
-  hiddenAfterCr,
   parseHclInSlices,
+  refuseHiddenAfterCr,
 } from '../../base/hcl/hcl.ts'
 import { SPELLINGS_MAX } from '../../base/limits/table.ts'
 import { drain, SliceCounter, type Slices } from '../../base/slices.ts'
@@ -120,13 +120,7 @@ function* namedRules(found: Fields, resource: Resource, slice: SliceCounter): Sl
  */
 export function* validateNewRules(text: string, allowsByDefault = false): Slices<void> {
   const slice = new SliceCounter()
-  const hidden = yield* parsing(hiddenAfterCr(text, slice))
-  if (hidden !== undefined) {
-    throw refused(
-      `Failed to parse ACL rules: At ${hidden.line}:${hidden.column}: a carriage return (CR) alone does not end a comment, ` +
-        'so the text after it would be ignored; end lines with LF or CR LF',
-    )
-  }
+  yield* parsing(refuseHiddenAfterCr(text, slice))
   const refuse = (problem: string) => {
     throw refused(`Failed to parse ACL rules: ${problem}; remove one of the two`)
   }

@@ -1,6 +1,6 @@
 /** A file with the IDs of an agent's cluster. An agent that loses it learns them again, so writes delay nothing. */
 import { messageOf } from '../../base/message-of.ts'
-import { textOfFile } from '../../base/text/file-text.ts'
+import { decodeByMark } from '../../base/text/file-text.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { ClusterIdentity } from '../../model/cluster/identity.ts'
 import type { Cancel, Disk, Host } from '../host.ts'
@@ -25,7 +25,7 @@ export class IdentityFile {
 
   async read<Content extends ClusterIdentity>(parse: (json: string | undefined) => Content): Promise<Content> {
     const bytes = await this.#disk.readFile(this.#name)
-    const content = parse(bytes && textOfFile(bytes))
+    const content = parse(bytes && decodeByMark(bytes))
     if (bytes !== undefined && content.ClusterID === '')
       this.#host.log.warn('ignoring a file that holds no cluster ID', { file: this.#name })
     return content

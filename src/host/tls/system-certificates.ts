@@ -57,7 +57,7 @@ export function nodeCertificates(): readonly string[] {
 /** @returns false if the file cannot be read */
 async function collect(file: string, found: Set<string>): Promise<boolean> {
   try {
-    for (const { text } of certificateBlocks(await readFile(file, 'utf8'))) found.add(text.replaceAll('\r', ''))
+    for (const { text } of certificateBlocks(await readFile(file, 'utf8'))) found.add(text)
     return true
   } catch (error) {
     if (isOutOfDescriptors(error)) throw error

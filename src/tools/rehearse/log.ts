@@ -30,7 +30,7 @@ export async function readLog(chunks: AsyncIterable<string> | Iterable<string>, 
   }
   let rest = ''
   for await (const chunk of chunks) {
-    const lines = (rest + chunk).split('\n')
+    const lines = (rest + chunk).split(/[\r\n]/)
     rest = lines.pop()!.slice(0, LINE_CHARS_MAX + 1)
     for (const line of lines) add(line)
   }

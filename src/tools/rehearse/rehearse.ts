@@ -139,7 +139,7 @@ async function dnsObstacle({ secret, isRejected }: DnsToken, served: ServedSnaps
 async function loggedReads(file: string, zone: Zone): Promise<LoggedReads> {
   const logged = await readLog(textOfChunks(createReadStream(file)), zone)
   if (logged.questions.length + logged.refused.size > 0) return logged
-  throw new Error(`${file} shows no reads: record some with "consul monitor -log-level=debug"`)
+  throw new Error(`${file} shows no reads: record some with "consul monitor -log-level=debug", and save them as UTF-8`)
 }
 
 async function load(

@@ -111,7 +111,7 @@ export class CertificateReader {
     if (blocks.length === 0) return fail(path, missingPemMessage(text, 'certificate'))
     return blocks.map(({ text: pem }, at) => {
       try {
-        return new X509Certificate(pem.replaceAll('\r', ''))
+        return new X509Certificate(pem)
       } catch {
         return fail(path, `failed to parse certificate ${at + 1}`)
       }
@@ -120,7 +120,7 @@ export class CertificateReader {
 
   #keyIn(path: string): { key: KeyObject; pem: string } {
     const text = this.#textOf(path)
-    const pem = keyBlock(text)?.text.replaceAll('\r', '')
+    const pem = keyBlock(text)?.text
     if (pem === undefined) return fail(path, missingPemMessage(text, 'private key'))
     if (pem.includes('ENCRYPTED')) {
       return fail(path, 'the key is encrypted, and passphrases are not supported: decrypt it (openssl pkey)')

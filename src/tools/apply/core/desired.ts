@@ -3,7 +3,7 @@ import { plainConfig } from '../../../agent/config/input/plain.ts'
 import { quoteGo } from '../../../base/go/quote.ts'
 import { HclError, parseHcl } from '../../../base/hcl/hcl.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import { textOfFile } from '../../../base/text/file-text.ts'
+import { decodeByMark, textOfFile } from '../../../base/text/file-text.ts'
 import { parseExport } from '../../../cli/kv/import-file.ts'
 import { boolean, list, map, plainStruct, string } from '../../../model/fields.ts'
 import { emptyFindings } from '../../../serve/http/decode/config-bodies.ts'
@@ -60,7 +60,7 @@ export function desiredState(files: readonly SetFile[]): Desired {
         items.set(item.id, item)
       }
     } catch (error) {
-      problems.push(problemIn({ file: file.path, text: textOfFile(file.bytes) }, messageOf(error)))
+      problems.push(problemIn({ file: file.path, text: decodeByMark(file.bytes) }, messageOf(error)))
     }
   }
   for (const key of manifest.flags.keys()) {
@@ -159,7 +159,7 @@ function manifestOf(file: SetFile | undefined): Manifest {
   try {
     return parseManifest(decode(file.bytes))
   } catch (error) {
-    throw new Refusal([problemIn({ file: file.path, text: textOfFile(file.bytes) }, messageOf(error))])
+    throw new Refusal([problemIn({ file: file.path, text: decodeByMark(file.bytes) }, messageOf(error))])
   }
 }
 

@@ -2,7 +2,7 @@
  * Recognizes the keys that an export must not put into Git, although nobody has marked them. A wrong guess costs an edit
  * of the manifest, and a miss cannot be undone. Only evident cases count.
  */
-import { textOfFile } from '../../../base/text/file-text.ts'
+import { decodeByMark } from '../../../base/text/file-text.ts'
 import type { Key } from './items.ts'
 
 const SECRET_NAME = '(?:passw(?:or)?d|passphrase|secret|token|(?:api|private|secret|access)[_.-]?key(?:_base)?)'
@@ -45,7 +45,7 @@ const AFTER_TEXT = /^(?:\s|[,;)}\]\s]*$)/
 const isSecret = (value: string) => !REFERENCE.test(value) && !WHOLE_WORD.test(value)
 
 export function isLikelySecret({ name, value }: Key): boolean {
-  const text = textOfFile(value)
+  const text = decodeByMark(value)
   const whole = text.trim()
   if (KEY_NAME.test(name) && isSecret(whole) && (!JSON_START.test(whole) || LONG_STRING.test(whole))) return true
   const settings = text.replaceAll('\\"', '"').replace(INTERPOLATION, '\x24{}')

@@ -5,7 +5,7 @@
 import { Composer, type Document, isAlias, isScalar, Lexer, Parser, visit, type YAMLError } from 'yaml'
 import { parseConfigJson } from '../../../agent/config/input/files.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import { textOfFile } from '../../../base/text/file-text.ts'
+import { decodeByMark } from '../../../base/text/file-text.ts'
 import type { Key } from './items.ts'
 
 export interface SyntaxProblem {
@@ -24,8 +24,9 @@ export function syntaxProblem({ name, value }: Key): SyntaxProblem | undefined {
   }
   if (GIT_CRYPT.equals(value.subarray(0, GIT_CRYPT.length)))
     return { format: 'value', line: 1, reason: 'it is encrypted, until you run "git-crypt unlock"' }
-  if (/\.json$/i.test(name)) return jsonProblem(asStrictJson(name, textOfFile(value)))
-  return /\.ya?ml$/i.test(name) ? yamlProblem(textOfFile(value)) : undefined
+  if (/\.json$/i.test(name)) return jsonProblem(asStrictJson(name, decodeByMark(value)))
+  // In YAML a CR alone ends a line too, which the library does not know.
+  return /\.ya?ml$/i.test(name) ? yamlProblem(decodeByMark(value).replace(/\r(?!\n)/g, '\n')) : undefined
 }
 
 /** A string or comment without its end matches too, so that no text is scanned twice. */

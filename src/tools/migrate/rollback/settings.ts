@@ -14,7 +14,7 @@ import type { Settings } from '../../../agent/config/input/settings.ts'
 import { isMap } from '../../../base/data/is-map.ts'
 import { parseGoFlags } from '../../../base/go/flags.ts'
 import { messageOf } from '../../../base/message-of.ts'
-import { isPlainUtf8, textOfFile } from '../../../base/text/file-text.ts'
+import { markOf, textOfFile } from '../../../base/text/file-text.ts'
 import { laterParts } from '../../../model/config-entries/later-uses.ts'
 import { type Finding, unseen } from './finding.ts'
 import { entryName } from './uses.ts'
@@ -65,7 +65,7 @@ export function checkSettings(args: readonly string[]): CheckedSettings {
   }
   const readFile = (subject: string) => {
     const bytes = readFileSync(subject)
-    if (!isPlainUtf8(bytes))
+    if (markOf(bytes) !== undefined)
       checked.findings.push({ standing: 'fails', subject, says: 'save it as UTF-8 without a byte-order mark' })
     return textOfFile(bytes)
   }
