@@ -12,7 +12,6 @@ import { upgradeToTls } from '../tls/tls.ts'
 import { DEFAULT_PORTS, fullAddress, type ProxySelector, proxyFor } from './proxies.ts'
 import { ResponseReader } from './response-reader.ts'
 import { roundTrip } from './round-trip.ts'
-import { socksConnect } from './socks.ts'
 import { asciiHost, authorizationOf, type HttpUrl, hostAndPort } from './url.ts'
 
 export interface OpenOptions {
@@ -60,9 +59,10 @@ export async function openTunnel(url: HttpUrl, options: OpenOptions): Promise<So
   if (proxy === undefined) return dial(url, options)
   const socket = await dialProxy(proxy, options)
   try {
-    if (proxy.scheme === 'socks5')
+    if (proxy.scheme === 'socks5') {
+      const { socksConnect } = await import('./socks.ts')
       await socksConnect(socket, dialTargetOf({ ...url, host: asciiHost(url.host) }), proxy, options)
-    else await tunnel(socket, fullAddress(url), authorizationOf(proxy), signal)
+    } else await tunnel(socket, fullAddress(url), authorizationOf(proxy), signal)
     return socket
   } catch (error) {
     socket.destroy()

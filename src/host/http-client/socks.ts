@@ -1,5 +1,6 @@
-/** SOCKS5 through the library `socks`, which is loaded on first use. The proxy resolves host names. */
+/** SOCKS5 through the library `socks`. Load this file on first use. The proxy resolves host names. */
 import type { Socket } from 'node:net'
+import { SocksClient } from 'socks'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import type { DialTarget } from '../net/dial.ts'
@@ -19,7 +20,6 @@ export async function socksConnect(
   if (Math.max(Buffer.byteLength(userId), Buffer.byteLength(password)) > CREDENTIAL_BYTES_MAX) {
     throw new Error(`the user name or the password is longer than ${CREDENTIAL_BYTES_MAX} bytes`)
   }
-  const { SocksClient } = await import('socks')
   signal.throwIfAborted()
   if (socket.destroyed) throw socket.errored ?? new Error('unexpected EOF')
   const stop = () => socket.destroy()
