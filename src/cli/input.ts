@@ -41,12 +41,7 @@ export function readTextFile(path: string, errorPrefix = '', read = readPath): s
 
 /** Refuses a legacy encoding: its letters would be stored as replacement characters, and the code page is unknown. */
 function decodeText(bytes: Uint8Array, name: string): string {
-  let text: string
-  try {
-    text = textOfFile(bytes)
-  } catch (error) {
-    throw new InputError(`${name}: ${messageOf(error)}`)
-  }
+  const text = textOfFile(bytes, (reason) => new InputError(`${name}: ${reason}`))
   const invalid = /\p{Surrogate}/u.exec(text)
   if (invalid === null) return text
   const line = text.slice(0, invalid.index).split('\n').length

@@ -73,7 +73,7 @@ export function aclHandlers({
   async function resetIndex(): Promise<number> {
     const bytes = await disk.readFile(RESET_FILE)
     if (bytes === undefined) return 0
-    const [digits] = /^\s*\d+/.exec(textOfFile(bytes)) ?? []
+    const [digits] = /^\s*\d+/.exec(textOfFile(bytes, (reason) => refused(`${RESET_FILE}: ${reason}`))) ?? []
     if (digits === undefined) log.error('failed to parse bootstrap reset index path', { path: RESET_FILE })
     return Number(digits ?? 0)
   }

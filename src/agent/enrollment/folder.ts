@@ -72,7 +72,8 @@ export class EnrollmentFolder {
   /** @returns undefined if the file does not exist */
   async read(name: string): Promise<string | undefined> {
     try {
-      return textOfFile(await this.#files.read(join(this.path, name)))
+      const path = join(this.path, name)
+      return textOfFile(await this.#files.read(path), (reason) => new Error(`${path}: ${reason}`))
     } catch (error) {
       if (codeOf(error) === 'ENOENT') return undefined
       throw error

@@ -19,11 +19,14 @@ export function decodeByMark(bytes: Uint8Array): string {
   return new TextDecoder(mark.encoding).decode(bytes)
 }
 
-/** @throws Error for what UTF-16 without a mark decodes to, in which no parser would find the cause */
-export function textOfFile(bytes: Uint8Array): string {
+/**
+ * @param errorOf makes the error, for a caller that does not name the file itself
+ * @throws Error for what UTF-16 without a mark decodes to, in which no parser would find the cause
+ */
+export function textOfFile(bytes: Uint8Array, errorOf = (reason: string) => new Error(reason)): string {
   const text = decodeByMark(bytes)
   if (!/^(\0[^\0]|[^\0]\0)/.test(text)) return text
-  throw new Error('the text has null bytes, like UTF-16 without a byte-order mark: save it as UTF-8')
+  throw errorOf('the text has null bytes, like UTF-16 without a byte-order mark: save it as UTF-8')
 }
 
 /** For a file that may be too large to hold. */

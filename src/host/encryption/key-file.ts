@@ -34,9 +34,8 @@ export async function readKeyFile(path: string): Promise<MasterKey[]> {
   }
   if (bytes.length > FILE_BYTES_MAX) throw new DiskError('io', `${what}: too large (${bytes.length} bytes)`)
   const keys: MasterKey[] = []
-  for (const [at, line] of textOfFile(bytes)
-    .split(/\r\n|\r|\n/)
-    .entries()) {
+  const content = textOfFile(bytes, (reason) => new DiskError('io', `${what}: ${reason}`))
+  for (const [at, line] of content.split(/\r\n|\r|\n/).entries()) {
     const text = line.trim()
     if (text === '' || text.startsWith('#')) continue
     if (!KEY.test(text)) {
