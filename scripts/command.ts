@@ -1,5 +1,5 @@
 /**
- * Builds the command: a small script (src/cli/built/start.ts), a pack of the chunks into which dynamic imports split
+ * Builds the command: a small script (src/main/built/start.ts), a pack of the chunks into which dynamic imports split
  * the program, and a pack of their V8 code caches for this platform, recorded after a warm-up run.
  */
 import { execFileSync } from 'node:child_process'
@@ -11,11 +11,11 @@ import { Script } from 'node:vm'
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild'
 import { MEMORY_SHARE } from '../src/agent/telemetry/memory.ts'
 import { messageOf } from '../src/base/message-of.ts'
-import { chunksFile, ENTRIES, START, sourcesMember } from '../src/cli/built/names.ts'
-import { encodePack } from '../src/cli/built/pack.ts'
-import type { Sources } from '../src/cli/built/stale.ts'
 import { NO_INSPECTOR_FLAG } from '../src/host/process/inspector.ts'
 import { DEPENDENCIES } from '../src/host/process/libraries.ts'
+import { chunksFile, ENTRIES, START, sourcesMember } from '../src/main/built/names.ts'
+import { encodePack } from '../src/main/built/pack.ts'
+import type { Sources } from '../src/main/built/stale.ts'
 import { chunkName, RUNTIME, toChunks } from './chunks.ts'
 import { withoutChecks } from './without-checks.ts'
 
@@ -39,19 +39,6 @@ export const NODE_FLAGS = [
 
 /** The file that loads re2js by its name, which every build must redirect to a bundle. */
 export const LOADS_REGEXP_ENGINE = /base.regexp.regexp\.ts$/
-
-/**
- * tsyringe, which @peculiar/x509 uses, expects its importer to have loaded a polyfill. When esbuild splits a program,
- * it keeps only the order between a module and its own imports.
- */
-export const reflectPolyfill: Plugin = {
-  name: 'reflect-polyfill',
-  setup(context) {
-    context.onLoad({ filter: /tsyringe.dist.\w+.index\.js$/ }, ({ path }) => ({
-      contents: `import 'reflect-metadata'\n${readFileSync(path, 'utf8')}`,
-    }))
-  },
-}
 
 const replacements: Plugin = {
   name: 'replacements',
@@ -107,7 +94,7 @@ export const SCRIPTS = {
     'import.meta.resolve': `${RUNTIME}.resolve`,
     'import.meta.filename': '""',
   },
-  plugins: [replacements, withoutChecks, reflectPolyfill, libraries],
+  plugins: [replacements, withoutChecks, libraries],
 } satisfies BuildOptions
 
 /**
@@ -179,7 +166,7 @@ export async function writeCommand(folder: string, members: ReadonlyMap<string, 
   await build({
     ...SCRIPT,
     format: 'cjs',
-    entryPoints: ['src/cli/built/start.ts'],
+    entryPoints: ['src/main/built/start.ts'],
     outfile: resolve(folder, START),
     define: { BUILD: JSON.stringify(hash) },
   })
@@ -200,7 +187,7 @@ function writeCodeCaches(folder: string, hash: string): void {
   }
 }
 
-const COMMAND_TABLE = 'src/cli/table.ts'
+const COMMAND_TABLE = 'src/main/table.ts'
 
 /**
  * Lists the sources of the main entry and of each command, by their chunks. Libraries are left out, since installing
