@@ -3,7 +3,7 @@
  *
  * `idle` is one second without requests. `get`, `put`, `registration`, `transaction` and `health` are one request to a
  * follower; values have 100 bytes, and the transaction sets 50 keys. `watch` is a blocking query on a follower, and the
- * put that ends it. `client-put` and `dns` go through the client agent.
+ * put that ends it. `client-put`, `dns` and `client-get` go through the client agent.
  */
 import assert from 'node:assert/strict'
 
@@ -88,5 +88,6 @@ export async function prepareOperations({ follower, client }: Targets): Promise<
     health: { repeats: 30, run: queryHealth },
     watch: { repeats: 30, run: watch },
     dns: { repeats: 50, run: lookUp },
+    'client-get': { repeats: 50, run: (serial) => client.http('GET', `/v1/kv/get/${serial % KEYS}`) },
   }
 }
