@@ -41,7 +41,7 @@ export interface Traits<M extends Method = Method> {
   /** In a mixed cluster, any server that has the method acts for all, so an agent tries the next if one lacks it. */
   readonly actsForAll: boolean
   /**
-   * The caller loses its locks if the call fails, so it is held through an election (agent/dispatch/servers/hold.ts).
+   * The caller loses its locks if the call fails, so it is held through an election (agent/dispatch/servers/call.ts).
    */
   readonly keepsLock: boolean
   readonly changes: ChangeScope | undefined

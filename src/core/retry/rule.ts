@@ -47,7 +47,7 @@ export interface Attempt {
   actsForAll: boolean
   /** Whether the hop has a server that the call has not tried. */
   hasUntriedServer: boolean
-  /** Whether the call's deadline is still ahead (agent/dispatch/servers/hold.ts). */
+  /** Whether the call's deadline is still ahead (agent/dispatch/servers/call.ts). */
   hasTime: boolean
   /** Whether the server held the call for a while before it failed. */
   wasHeld: boolean

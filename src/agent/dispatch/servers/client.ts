@@ -1,6 +1,6 @@
 /**
- * RPC dispatch on a client agent: sends each call to one server of its datacenter and fails over to the next. Source:
- * Consul's agent/consul/client.go.
+ * RPC dispatch on a client agent. `send` has the whole way of a call from there to the pool, in numbered steps: it tries
+ * each server of the datacenter once without a pause, and then all in turn. Source: Consul's agent/consul/client.go.
  */
 
 import type { TokenBucket } from '../../../base/limits/token-bucket.ts'
@@ -17,7 +17,7 @@ import { ConsulError, isAclError } from '../../../model/errors.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
 import { waitMsOf } from '../../../model/query.ts'
-import type { Args, CallContext, Caller, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
+import type { Args, CallContext, Caller, Method, Reply } from '../../../model/rpc.ts'
 import type { OnReload } from '../../config/reload.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { ConnectionLost, Evicted, type Pool } from '../../network/rpc/pool.ts'
@@ -28,13 +28,15 @@ import { rateReporter } from '../gate/rate-limit.ts'
 import { selectionWatcher } from '../reads/ignored-selection.ts'
 import { inDatacenter } from '../routing.ts'
 import type { IdentifiedWrites } from '../writes/identified-writes.ts'
-import { isNoLeader, QUORUM_LOSS_MS, withRemainingWait } from './hold.ts'
+import { Call, type CallDeps, type FailedAttempt } from './call.ts'
+import { forwarded } from './failures.ts'
+import { readHealth } from './health-reads.ts'
+import { sendHedged } from './hedging.ts'
+import { isNoLeader, QUORUM_LOSS_MS } from './hold.ts'
 import { LeaderRoute } from './leader-route.ts'
-import { callWithRetries, forwarded, type RetryDeps, type Route } from './retry.ts'
 import type { Router } from './router.ts'
 
 type Gate = Pick<FeatureGate, 'check' | 'lacking'>
-type Gated = { gate: Gate; retry: RetryDeps; renewals: Pick<Pool, 'call'> }
 type ClientTimeouts = Pick<RuntimeConfig, 'defaultQueryTime' | 'maxQueryTime' | 'rpcHoldTimeout'>
 
 export interface ClientDispatchDeps {
@@ -44,7 +46,7 @@ export interface ClientDispatchDeps {
   pool: Pick<Pool, 'call' | 'link'>
   /** Takes the place of the pool for the reads that callers can share (rpc/shared-reads.ts). */
   sharedReads: Pick<Pool, 'call'>
-  router: Pick<Router, 'responsive' | 'failed' | 'send' | 'whileQuorum' | 'needsProbe' | 'monitor' | 'contact'>
+  router: Router
   /** RPC rate limit. Every attempt counts. */
   limit: TokenBucket
   log: Log
@@ -61,18 +63,164 @@ export interface ClientDispatch {
   stop(): void
 }
 
+/** What differs between the gated and the ungated caller. */
+interface Entrance extends CallDeps {
+  gate?: Gate
+  /** Takes the place of the pool for the renewals of leases (rpc/renewal-batches.ts). */
+  renewals: Pick<Pool, 'call'>
+}
+
+class ClientCall<M extends Method> extends Call<M> {
+  /** The servers, in the router's order at the start of the latest attempt. */
+  servers: readonly ServerInfo[] = NO_SERVERS
+  /** Whether the server of that attempt had to respond to a probe first. */
+  neededProbe = false
+  timeoutMs: Millis = 0
+  /** How many servers lack the method. They keep their place in the router's list. */
+  lacking = 0
+  /** The last server that has failed the call, and the most telling of their errors. */
+  failedServer: ServerInfo | undefined
+  reported: unknown
+}
+
+const NO_SERVERS: readonly ServerInfo[] = []
+
 export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   const { config, host, pool, sharedReads, router, limit, log } = deps
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
-  const leaderRoute = new LeaderRoute({ host, datacenter: config.datacenter, pool })
-  const quorumAt = () => router.monitor.evidence(config.datacenter).quorumAt
-  const hasLiveServer = () => router.responsive(config.datacenter).some((server) => !router.needsProbe(server))
+  const { datacenter } = config
+  const leaderRoute = new LeaderRoute({ host, datacenter, pool, router })
+  const quorumAt = () => router.monitor.evidence(datacenter).quorumAt
+  const ungated: Entrance = { hop: 'server', host, config, quorumAt, renewals: pool }
   const noServersThrottle = new LogThrottle()
   let stopped = false
   let { rpcClientTimeout } = config
   deps.onReload((reloaded) => {
     rpcClientTimeout = reloaded.rpcClientTimeout
   })
+
+  async function send<M extends Method>(
+    entrance: Entrance,
+    method: M,
+    given: Args<M>,
+    context: CallContext = {},
+  ): Promise<Reply<M>> {
+    // 1. The call gets its deadline, a write its identity, and a read that waits for the leader its guard.
+    const args = inDatacenter(given, datacenter)
+    const options = args as QueryOptions & ToDatacenter
+    const use = requestUse(method, args)
+    const call = new ClientCall(entrance, method, args, context)
+    const guard = router.guardRead(datacenter, options, context)
+    if (guard !== undefined) call.setGuard(guard)
+    try {
+      // 2. A write waits for the fence of an earlier process, and a list of the catalog for the leader's address.
+      const fence = call.fence()
+      if (fence !== undefined) await call.delayedBy(fence)
+      const lookup = leaderRoute.prepare(method, options)
+      if (lookup !== undefined) await call.delayedBy(lookup)
+
+      for (;;) {
+        // 3. Any call waits while the agent changes its cluster.
+        if (stopped) throw new ConsulError('shutting-down')
+        const joining = router.contact.joining()
+        if (joining !== undefined) {
+          await call.delayedBy(joining)
+          continue
+        }
+
+        // 4. The server is the router's first, or for the first attempt of a busy agent the leader.
+        const servers = router.responsive(datacenter)
+        const leader = call.attempts === 0 ? leaderRoute.serverFor(method, options, servers) : undefined
+        const server = leader && !router.needsProbe(leader) ? leader : (servers[call.lacking] ?? servers[0])
+        if (server === undefined) throw noServers()
+
+        // 5. The call is refused if it uses a feature that a server lacks, or exceeds the agent's rate limit.
+        const refusal = use && entrance.gate?.check(use, options)
+        if (refusal !== undefined) return await refusal
+        checkRateLimit()
+
+        call.beginAttempt()
+        call.servers = servers
+        call.timeoutMs = timeoutMsOf(call.args as QueryOptions)
+        call.neededProbe = router.needsProbe(server)
+        try {
+          // 6. A server that gossip has marked as failed must respond to a probe, so no write goes to a frozen process.
+          if (call.neededProbe) await router.requireResponse(server)
+
+          // 7. The call is sent. If its server falls silent, a read or a renewal is sent to the next one as well.
+          const reply = await sendHedged(router, server, method, call.args as QueryOptions, (to) => {
+            if (to !== server) checkRateLimit()
+            return sendCopy(entrance, call, to)
+          })
+          router.onReply(server, reply)
+          return reply
+        } catch (error) {
+          // 8. A failure counts against the server, and the retry rule says what follows.
+          const failed = call.onFailure(server, error)
+          const reported = failed.isOfServer ? blame(call, server, failed) : forwarded(error)
+          const next = call.next(failed, (call.lacking || call.attempts) < servers.length)
+          if (next === 'none') throw reported
+          if (next === 'after-backoff') await sleep(host, call.drawBackoffMs())
+        }
+      }
+    } catch (error) {
+      // 9. The caller of a write that may have been applied learns that, whatever the last error was.
+      if (!call.isCanceled) countFailure(error, call.failedServer)
+      throw call.finalError(error)
+    } finally {
+      call.end()
+    }
+  }
+
+  /** Identical reads share an RPC, and so do renewals. A read of health is held after a partition. */
+  function sendCopy<M extends Method>(
+    { renewals }: Entrance,
+    { method, args, context: { signal, age, writeId }, timeoutMs }: ClientCall<M>,
+    { address }: ServerInfo,
+  ): Promise<Reply<M>> {
+    const { isShareable, readsHealth } = traitsOf(method)
+    const transport = isShareable ? sharedReads : method === 'Agentless.Extend' ? renewals : pool
+    const options = { signal, age, writeId, timeoutMs }
+    return readsHealth && (args as ToDatacenter).Datacenter === datacenter
+      ? readHealth(deps, args, options, (sent) => transport.call(address, method, sent, options))
+      : transport.call(address, method, args, options)
+  }
+
+  /**
+   * Reports a failed attempt to the log, the metrics and the router.
+   * @returns the caller's error if no attempt follows
+   * @throws that error if none may follow, whatever the retry rule says
+   */
+  function blame<M extends Method>(call: ClientCall<M>, server: ServerInfo, failed: FailedAttempt): unknown {
+    const { error, failure, isRetryable, tookMs } = failed
+    const isLost = error instanceof ConnectionLost
+    call.failedServer = server
+    if (failure === 'unknown-method' && traitsOf(call.method).actsForAll) call.lacking++
+    else if (!stopped && !(error instanceof Evicted)) report(call.method, server, error, isRetryable)
+    if (isLost || isRetryable || isServerOverloaded(error)) router.failed(server)
+    if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
+    // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them. One
+    // that has returned during this attempt is waited for like any other.
+    const wasLastResort = call.neededProbe && call.attempts >= call.servers.length
+    if (wasLastResort && failure === 'unsent' && !hasLiveServer()) throw noServers({ cause: error })
+    // The lack of a leader tells the caller more than a server that is down.
+    const hasBetterError = isNoLeader(call.reported) && isLost && isRetryable
+    if (!hasBetterError) call.reported = forwarded(error)
+    if (tookMs >= call.timeoutMs) throw call.reported
+    return call.reported
+  }
+
+  function hasLiveServer(): boolean {
+    return router.responsive(datacenter).some((server) => !router.needsProbe(server))
+  }
+
+  /** A blocking query gets its wait time, the jitter, and the time for which a server waits for a leader. */
+  function timeoutMsOf(args: QueryOptions): Millis {
+    // As in Consul, less than a millisecond means no timeout.
+    if (!args.MinQueryIndex) return rpcClientTimeout >= 1 ? rpcClientTimeout : Number.POSITIVE_INFINITY
+    const wait = waitMsOf(args, config)
+    return wait + wait / 16 + Math.max(config.rpcHoldTimeout, args.AllowStale ? 0 : QUORUM_LOSS_MS)
+  }
 
   function noServers(options?: ErrorOptions): ConsulError {
     if (noServersThrottle.allows(host.now())) deps.routerLog.warn('No servers available')
@@ -85,98 +233,12 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     throw new ConsulError('rate-limited')
   }
 
-  function call<M extends Method>(
-    gated: Gated | undefined,
-    method: M,
-    args: Args<M>,
-    context: CallContext = {},
-  ): Promise<Reply<M>> {
-    const request = inDatacenter(args, config.datacenter)
-    const route = routeOf(gated, method, request)
-    return router.whileQuorum(config.datacenter, args, context, (own) =>
-      callWithRetries(gated?.retry ?? deps, route, method, request, own),
-    )
-  }
-
-  /** Tries each server once without a pause, and then all in turn. */
-  function routeOf<M extends Method>(gated: Gated | undefined, method: M, args: Args<M>): Route<M, ServerInfo> {
-    const options = args as QueryOptions & ToDatacenter
-    const use = requestUse(method, args)
-    const { isShareable, readsHealth } = traitsOf(method)
-    const transport = isShareable ? sharedReads : gated && method === 'Agentless.Extend' ? gated.renewals : pool
-    let servers: readonly ServerInfo[] = []
-    let tries = 0
-    /** How many servers lack the method. They keep their place in the router's list. */
-    let lacking = 0
-    let timeoutMs: Millis = 0
-    let neededProbe = false
-    let reported: unknown
-    let failedServer: ServerInfo | undefined
-
-    function choose(): ServerInfo | Promise<ServerInfo> {
-      if (stopped) throw new ConsulError('shutting-down')
-      const joining = router.contact.joining()
-      if (joining !== undefined) return joining.then(choose)
-      servers = router.responsive(config.datacenter)
-      const leader = tries++ === 0 ? leaderRoute.serverFor(method, options, servers) : undefined
-      const server = leader && !router.needsProbe(leader) ? leader : (servers[lacking] ?? servers[0])
-      if (server === undefined) throw noServers()
-      const refusal = use && gated?.gate.check(use, options)
-      if (refusal !== undefined) return refusal
-      checkRateLimit()
-      return server
-    }
-
-    return {
-      hop: 'server',
-      quorumAt,
-      choose() {
-        const lookup =
-          tries === 0 ? leaderRoute.prepare(method, options, router.responsive(config.datacenter)) : undefined
-        return lookup === undefined ? choose() : lookup.then(choose)
-      },
-      send(server, request, { signal, age, writeId }) {
-        // As in Consul, less than a millisecond means no timeout.
-        const ownMs = rpcClientTimeout >= 1 ? rpcClientTimeout : Number.POSITIVE_INFINITY
-        timeoutMs = blockingTimeoutMs(request as QueryOptions, config) ?? ownMs
-        neededProbe = router.needsProbe(server)
-        const attempt = (to: ServerInfo) => {
-          if (to !== server) checkRateLimit()
-          const send = (sent: Args<M>) => transport.call(to.address, method, sent, { signal, age, writeId, timeoutMs })
-          return readsHealth && options.Datacenter === config.datacenter
-            ? readHealth(deps, request, { signal, age }, send)
-            : send(request)
-        }
-        return router.send(server, method, request, attempt)
-      },
-      onFailure(server, { error, failure, isRetryable, tookMs }) {
-        const isLost = error instanceof ConnectionLost
-        failedServer = server
-        const lacksMethod = failure === 'unknown-method' && traitsOf(method).actsForAll
-        if (lacksMethod) lacking++
-        else if (!stopped && !(error instanceof Evicted)) report(method, server, error, isRetryable)
-        if (isLost || isRetryable || isServerOverloaded(error)) router.failed(server)
-        if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
-        // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them.
-        // One that has returned during this attempt is waited for like any other.
-        if (neededProbe && tries >= servers.length && failure === 'unsent' && !hasLiveServer())
-          throw noServers({ cause: error })
-        // The lack of a leader tells the caller more than a server that is down.
-        const hasBetterError = isNoLeader(reported) && isLost && isRetryable
-        if (!hasBetterError) reported = forwarded(error)
-        if (tookMs >= timeoutMs) throw reported
-        return reported
-      },
-      onGiveUp(error) {
-        const code = error instanceof ConsulError ? error.code : undefined
-        // `client.rpc.exceeded` counts this agent's own limit.
-        if (stopped || code === 'rate-limited') return
-        if (code === 'no-servers') host.metrics.counter('client.rpc.failed').add(1)
-        else if (failedServer) host.metrics.counter('client.rpc.failed', { server: failedServer.name }).add(1)
-      },
-      hasUntriedServer: () => (lacking > 0 ? lacking : tries) < servers.length,
-      backOff: (ms) => sleep(host, ms),
-    }
+  function countFailure(error: unknown, server: ServerInfo | undefined): void {
+    const code = error instanceof ConsulError ? error.code : undefined
+    // `client.rpc.exceeded` counts this agent's own limit.
+    if (stopped || code === 'rate-limited') return
+    if (code === 'no-servers') host.metrics.counter('client.rpc.failed').add(1)
+    else if (server !== undefined) host.metrics.counter('client.rpc.failed', { server: server.name }).add(1)
   }
 
   function report(method: Method, server: ServerInfo, error: unknown, isRetryable: boolean): void {
@@ -189,22 +251,20 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   }
 
   return {
-    ungated: { call: (method, args, context) => call(undefined, method, args, context) },
+    ungated: { call: (method, args, context) => send(ungated, method, args, context) },
     gatedBy(features, writes) {
       const acceptsBatches = (address: string, { Datacenter }: ToDatacenter) =>
-        Datacenter === config.datacenter &&
-        leaderRoute.leads(address, router.responsive(Datacenter)) &&
-        features.lacking('renewal-batches') === undefined
+        Datacenter === datacenter && leaderRoute.leads(address) && features.lacking('renewal-batches') === undefined
       const renewals = withRenewalBatches(pool, { host, acceptsBatches })
-      const gated = { gate: features, retry: { host, config, writes }, renewals }
+      const gated = { ...ungated, gate: features, writes, renewals }
       const watchSelection = selectionWatcher(host, features, log)
-      return { call: (method, args, context) => watchSelection(method, args, call(gated, method, args, context)) }
+      return { call: (method, args, context) => watchSelection(method, args, send(gated, method, args, context)) }
     },
 
     /** Not retried, because the archive of a restore can be read only once. */
     async snapshot(request, archive) {
       await router.contact.joining()
-      const server = router.responsive(config.datacenter)[0]
+      const server = router.responsive(datacenter)[0]
       if (server === undefined) throw noServers()
       checkRateLimit()
       try {
@@ -221,41 +281,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   }
 }
 
-/** Holds a read of health after a partition, and repeats one that was in flight when the partition ended. */
-async function readHealth<M extends Method>(
-  { host, config, router: { contact } }: ClientDispatchDeps,
-  args: Args<M>,
-  { signal, age }: { signal: CancelSignal | undefined; age: CallContext['age'] },
-  send: (args: Args<M>) => Promise<Reply<M>>,
-): Promise<Reply<M>> {
-  const startedAt = host.now()
-  const waitLeftMs = () => startedAt + catalogWaitMs(args as QueryOptions, age, config) - host.now()
-  for (let request = args; ;) {
-    if (contact.actionFor('health-read') === 'await-healing' && waitLeftMs() > 0) {
-      await contact.healed(waitLeftMs(), signal)
-      request = withRemainingWait(args, host.now() - startedAt, config)
-    }
-    const reply = await send(request)
-    if (contact.admitResult() || waitLeftMs() <= 0 || signal?.aborted) return reply
-  }
-}
-
-/** How long a read of health may wait for a current catalog. A stale one waits only as long as it has asked to. */
-function catalogWaitMs(args: QueryOptions, age: CallContext['age'], config: ClientTimeouts): Millis {
-  // After a failure, a live query reads without an index. Its callers have its earlier result meanwhile.
-  const isRefresh = args.RereadAfterLoss || (Boolean(args.MaxQueryTime) && Number.isFinite(age?.freshAt()))
-  const blocksMs = args.MinQueryIndex || isRefresh ? waitMsOf(args, config) : 0
-  return args.AllowStale ? blocksMs : Math.max(blocksMs, config.rpcHoldTimeout)
-}
-
 /** Unlike the leader's queues, those of any other server may have room. */
 function isServerOverloaded(error: unknown): boolean {
   return error instanceof ConsulError && error.kind === 'overloaded' && error.code === 'retry-elsewhere'
-}
-
-/** Timeout of a blocking query: its wait time, the jitter, and the time for which a server waits for a leader. */
-function blockingTimeoutMs(args: QueryOptions, timeouts: ClientTimeouts): Millis | undefined {
-  if (!args.MinQueryIndex) return undefined
-  const wait = waitMsOf(args, timeouts)
-  return wait + wait / 16 + Math.max(timeouts.rpcHoldTimeout, args.AllowStale ? 0 : QUORUM_LOSS_MS)
 }

@@ -1,72 +1,69 @@
 /**
- * Sends the reads that wait on a silent server to a second one as well, and takes the first reply. Only a silent
+ * Sends a read that waits on a silent server to a second one as well, and takes the first reply. Only a silent
  * connection causes that, and no connection carries a read twice, so a slow query is never multiplied.
  */
-import { InFlightSet } from '../../../base/data/in-flight.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
+import { traitsOf } from '../../../model/method-traits.ts'
+import type { QueryOptions } from '../../../model/query.ts'
+import type { Method } from '../../../model/rpc.ts'
 import { ConnectionLost, Replaced } from '../../network/rpc/pool.ts'
+import type { Router, SilenceListener } from './router.ts'
 
-interface HedgedCall {
-  /** The server of the latest attempt. */
-  address: string
-  isUrgent: boolean
-  resend(): void
-}
+/**
+ * Makes one attempt of a call, and hedges it if its method allows that and it does not block. Rejects with the first
+ * server's error, unless that is a lost connection and another server replies.
+ * @param send sends one copy
+ */
+export function sendHedged<R>(
+  router: Pick<Router, 'silenceListeners' | 'hedgeTargets'>,
+  first: ServerInfo,
+  method: Method,
+  { MinQueryIndex, AllowStale }: QueryOptions,
+  send: (to: ServerInfo) => Promise<R>,
+): Promise<R> {
+  if (MinQueryIndex || traitsOf(method).retry !== 'hedged') return send(first)
+  const { promise, resolve, reject } = Promise.withResolvers<R>()
+  const listeners = router.silenceListeners
+  const tried = [first.address]
+  let inFlight = 1
+  let firstError: unknown
 
-export class Hedging {
-  readonly #serversOf: (datacenter: string) => readonly ServerInfo[]
-  readonly #calls = new InFlightSet<HedgedCall>()
-
-  constructor(serversOf: (datacenter: string) => readonly ServerInfo[]) {
-    this.#serversOf = serversOf
+  // A stale read moves on at a stall already, before DNS turns to its last known answer.
+  const onSilence: SilenceListener = (address, stage) => {
+    if (address === tried.at(-1) && (stage === 'suspect' || AllowStale)) addCopy()
   }
 
-  /** Rejects with the first server's error, unless that is a lost connection and another server replies. */
-  call<R>(first: ServerInfo, attempt: (to: ServerInfo) => Promise<R>, isUrgent = false): Promise<R> {
-    return new Promise((resolve, reject) => {
-      const tried = [first.address]
-      let inFlight = 1
-      let firstError: unknown
-      const onReply = (reply: R) => {
-        this.#calls.delete(call)
-        resolve(reply)
-      }
-      const onFailure = (isFinal: boolean) => {
-        if (--inFlight > 0 && !isFinal) return
-        this.#calls.delete(call)
-        reject(firstError)
-      }
-      const follow = (to: ServerInfo, reply: Promise<R>) =>
-        reply.then(onReply, (error: unknown) => {
-          const isLost = error instanceof ConnectionLost
-          if (isLost && error.cause instanceof Replaced && this.#calls.has(call)) return sendTo(to)
-          if (to === first) firstError = error
-          else if (this.#calls.has(call) && call.address === to.address) call.resend()
-          onFailure(to === first && !isLost)
-        })
-      const sendTo = (to: ServerInfo): void => void follow(to, (async () => attempt(to))())
-      const call: HedgedCall = {
-        address: first.address,
-        isUrgent,
-        resend: () => {
-          const next = this.#serversOf(first.datacenter).find((each) => !each.failed && !tried.includes(each.address))
-          if (next === undefined) return
-          tried.push(next.address)
-          call.address = next.address
-          inFlight++
-          sendTo(next)
-        },
-      }
-      void follow(first, attempt(first))
-      this.#calls.add(call)
-    })
+  function addCopy(): void {
+    const next = router.hedgeTargets(first.datacenter).find(({ address }) => !tried.includes(address))
+    if (next === undefined) return
+    tried.push(next.address)
+    inFlight++
+    sendAgain(next)
   }
 
-  onStall(address: string): void {
-    for (const call of this.#calls) if (call.address === address && call.isUrgent) call.resend()
+  /** `send` throws if the copy exceeds the agent's rate limit. */
+  function sendAgain(to: ServerInfo): void {
+    new Promise<R>((settle) => settle(send(to))).then(onReply, (error) => onError(to, error))
   }
 
-  onSuspect(address: string): void {
-    for (const call of this.#calls) if (call.address === address) call.resend()
+  function onReply(reply: R): void {
+    listeners.delete(onSilence)
+    resolve(reply)
   }
+
+  function onError(from: ServerInfo, error: unknown): void {
+    const isOpen = listeners.has(onSilence)
+    const isLost = error instanceof ConnectionLost
+    if (isOpen && isLost && error.cause instanceof Replaced) return sendAgain(from)
+    if (from === first) firstError = error
+    else if (isOpen && from.address === tried.at(-1)) addCopy()
+    const isFinal = from === first && !isLost
+    if (--inFlight > 0 && !isFinal) return
+    listeners.delete(onSilence)
+    reject(firstError)
+  }
+
+  send(first).then(onReply, (error) => onError(first, error))
+  listeners.add(onSilence)
+  return promise
 }

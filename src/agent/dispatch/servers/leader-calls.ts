@@ -1,7 +1,7 @@
 /**
  * Routes RPCs that need the leader: runs them locally on the leader, forwards them otherwise, and retries across an
  * election when that is safe. A change of leader sends reads and unsent writes to the new one. Without a leader, a call
- * waits for as long as hold.ts allows.
+ * waits for as long as its deadline allows (call.ts).
  */
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import type { Host } from '../../../host/host.ts'
@@ -12,14 +12,15 @@ import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
 import type { Replica } from '../../raft/replica.ts'
 import { inDatacenter } from '../routing.ts'
+import { Call, type CallDeps } from './call.ts'
 import type { Condition } from './condition.ts'
-import { CUT_OFF_HOLD_MS, type Hold, type QueryTimes } from './hold.ts'
+import { forwarded, THIS_SERVER } from './failures.ts'
+import { CUT_OFF_HOLD_MS, type QueryTimes } from './hold.ts'
 import { MovableCalls } from './movable-calls.ts'
-import { callWithRetries, forwarded, type RetryDeps, type Route, THIS_SERVER } from './retry.ts'
 
 type Target = { address: string }
 
-export interface LeaderCallsDeps extends Pick<RetryDeps, 'writes'> {
+export interface LeaderCallsDeps extends Pick<CallDeps, 'writes'> {
   host: Pick<Host, 'now' | 'wake' | 'scheduler' | 'random'>
   config: Pick<RuntimeConfig, 'datacenter' | 'rpcHoldTimeout'> & QueryTimes
   replica: Pick<Replica, 'role' | 'onRole' | 'quorumAt'>
@@ -65,6 +66,7 @@ export function makeLeaderCalls(deps: LeaderCallsDeps): LeaderCalls {
   const waiting = new Set<() => void>()
   const blocked = new MovableCalls()
   const quorumAt = () => (condition ?? replica).quorumAt() ?? Number.NEGATIVE_INFINITY
+  const callDeps: CallDeps = { hop: 'leader', host, config, writes: deps.writes, quorumAt }
   let leaderAddress = replica.role().leader?.address
   replica.onRole(({ leader }) => {
     blocked.abortAll()
@@ -98,67 +100,85 @@ export function makeLeaderCalls(deps: LeaderCallsDeps): LeaderCalls {
     })
   }
 
-  /** Returns the leader, and waits for one if the call may. */
-  function choose(hold: Hold, context: CallContext, blocks: boolean): Target | Promise<Target> {
-    // Consul's agents would retry a blocking query for ever. Ours move theirs by themselves.
-    const mayGoElsewhere = context.isRemote === true && !blocks
-    // The call has had no effect, so its agent may send it to another server, a write too.
-    if (mayGoElsewhere && (draining || stopped)) throw new ConsulError('no-leader')
-    if (stopped || context.signal?.aborted) throw new ConsulError('shutting-down')
-    const isSentAway = mayGoElsewhere && condition?.isCutOff === true
-    const target = isSentAway ? undefined : leaderTarget()
-    if (target !== undefined) return target
-    if (!holding) throw new ConsulError('no-leader')
-    const until = isSentAway ? Math.min(hold.until, hold.arrivedAt + CUT_OFF_HOLD_MS) : hold.until
-    if (host.now() >= until) throw hold.expired()
-    return inTurn(leaderChange(until), blocks).then(() => choose(hold, context, blocks))
-  }
-
   /** A change of leader releases all blocking queries at once, so they go on in time slices. */
   async function inTurn(wait: Promise<void> | undefined, blocks: boolean): Promise<void> {
     await wait
     if (blocks) await host.scheduler.turn('watches')
   }
 
-  function call<M extends Method>(
+  async function send<M extends Method>(
     method: M,
     args: Args<M>,
     context: CallContext,
     runLocal: RunLocal<M>,
     { holdMs, ifForwarded }: LeaderCallOptions = {},
   ): Promise<Reply<M>> {
+    // 1. The call gets its deadline, and a write its identity. That waits for the fence of an earlier process.
+    const call = new Call(callDeps, method, args, context, holdMs)
     const blocks = Boolean((args as QueryOptions).MinQueryIndex)
-    let failedAddress: string | undefined
-    const route: Route<M, Target> = {
-      hop: 'leader',
-      holdMs,
-      quorumAt,
-      choose: (hold) => choose(hold, context, blocks),
-      send(target, request, own) {
-        const sent = ifForwarded === undefined ? request : { ...request, ...ifForwarded }
-        const attempt = (within: CallContext) =>
-          target === THIS_SERVER
-            ? runLocal(request, within)
-            : pool.call(target.address, method, inDatacenter(sent, config.datacenter), within)
-        return blocks ? blocked.run(own, attempt) : attempt(own)
-      },
-      onFailure(target, { error, isRetryable }, hold) {
-        failedAddress = target.address
-        if (!isRetryable) return forwarded(error, target)
-        if (!holding) throw hold.expired(error)
-        return hold.expired(error)
-      },
-      hasUntriedServer: () => false,
-      backOff(ms, hold) {
-        const hasSameLeader = leaderTarget()?.address === failedAddress && !stopped
-        return inTurn(hasSameLeader ? leaderChange(Math.min(hold.until, host.now() + ms)) : undefined, blocks)
-      },
+    // Consul's agents would retry a blocking query for ever. Ours move theirs by themselves.
+    const mayGoElsewhere = context.isRemote === true && !blocks
+    try {
+      const fence = call.fence()
+      if (fence !== undefined) await call.delayedBy(fence)
+
+      for (;;) {
+        // 2. A server that stops refuses it. It has had no effect, so its agent may send it elsewhere, a write too.
+        if (mayGoElsewhere && (draining || stopped)) throw new ConsulError('no-leader')
+        if (stopped || context.signal?.aborted) throw new ConsulError('shutting-down')
+
+        // 3. It waits for a leader. A server that is cut off soon sends the call of another agent away.
+        const isSentAway = mayGoElsewhere && condition?.isCutOff === true
+        const target = isSentAway ? undefined : leaderTarget()
+        if (target === undefined) {
+          if (!holding) throw new ConsulError('no-leader')
+          const until = isSentAway ? Math.min(call.deadline, call.arrivedAt + CUT_OFF_HOLD_MS) : call.deadline
+          if (host.now() >= until) throw call.expired()
+          await call.delayedBy(inTurn(leaderChange(until), blocks))
+          continue
+        }
+
+        call.beginAttempt()
+        try {
+          // 4. It runs here, or is forwarded. A change of leader ends the attempt of a blocking query.
+          const attempt = (within: CallContext) =>
+            target === THIS_SERVER ? runLocal(call.args, within) : forward(target, call, within, ifForwarded)
+          return await (blocks ? blocked.run(call.context, attempt) : attempt(call.context))
+        } catch (error) {
+          // 5. The retry rule says what follows. A new leader ends the backoff.
+          const failed = call.onFailure(target, error)
+          const lacksLeader = failed.isOfServer && failed.isRetryable
+          const next = lacksLeader && !holding ? 'none' : call.next(failed, false)
+          if (next === 'none') throw lacksLeader ? call.expired(error) : forwarded(error, target)
+          if (next === 'after-backoff') await inTurn(backOff(call, target), blocks)
+        }
+      }
+    } catch (error) {
+      throw call.finalError(error)
+    } finally {
+      call.end()
     }
-    return callWithRetries(deps, route, method, args, context)
+  }
+
+  function forward<M extends Method>(
+    { address }: Target,
+    { method, args }: Call<M>,
+    context: CallContext,
+    ifForwarded: QueryOptions | undefined,
+  ): Promise<Reply<M>> {
+    const sent = ifForwarded === undefined ? args : { ...args, ...ifForwarded }
+    return pool.call(address, method, inDatacenter(sent, config.datacenter), context)
+  }
+
+  /** @returns undefined if the target that has failed no longer leads */
+  function backOff<M extends Method>(call: Call<M>, failed: Target): Promise<void> | undefined {
+    const backoffMs = call.drawBackoffMs()
+    const hasSameLeader = leaderTarget()?.address === failed.address && !stopped
+    return hasSameLeader ? leaderChange(Math.min(call.deadline, host.now() + backoffMs)) : undefined
   }
 
   return {
-    call,
+    call: send,
     get ready() {
       return ready
     },

@@ -29,6 +29,7 @@ function setUp() {
     host: { now: () => world.now },
     datacenter: 'dc1',
     pool: { call: call as never, link: () => undefined },
+    router: { responsive: () => servers },
   })
   const target = (method: Method = 'KVS.Get', args: QueryOptions & ToDatacenter = {}) =>
     route.serverFor(method, { Datacenter: 'dc1', ...args }, servers)?.name
@@ -110,9 +111,8 @@ test('a leader whose connection has gone silent is not called directly for a whi
 })
 
 test('a list of the whole catalog waits for one lookup, and then goes to the leader', async () => {
-  const { servers, world, route, target } = setUp()
-  const prepare = (method: Method, args: QueryOptions = {}) =>
-    route.prepare(method, { Datacenter: 'dc1', ...args }, servers)
+  const { world, route, target } = setUp()
+  const prepare = (method: Method, args: QueryOptions = {}) => route.prepare(method, { Datacenter: 'dc1', ...args })
   assert.equal(prepare('KVS.Get'), undefined)
   assert.equal(prepare('Internal.NodeDump', { AllowStale: true }), undefined)
   assert.equal(prepare('Health.ChecksInState', { MinQueryIndex: 1 }), undefined)

@@ -13,6 +13,7 @@ import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
+import type { Router } from './router.ts'
 
 /**
  * An agent is busy if it makes this many calls for the leader within one window. It then looks the leader up. At five
@@ -31,6 +32,7 @@ export interface LeaderRouteDeps {
   host: Pick<Host, 'now'>
   datacenter: string
   pool: Pick<Pool, 'call' | 'link'>
+  router: Pick<Router, 'responsive'>
 }
 
 export class LeaderRoute {
@@ -50,13 +52,13 @@ export class LeaderRoute {
   }
 
   /** @returns the lookup for which the call should wait, if any */
-  prepare(
-    method: Method,
-    args: QueryOptions & ToDatacenter,
-    servers: readonly ServerInfo[],
-  ): Promise<void> | undefined {
-    if (traitsOf(method).direct !== 'always' || !this.#mayRoute(method, args, servers)) return undefined
-    return this.#deps.host.now() < this.#expiresAt ? undefined : this.#sharedLookup(servers)
+  prepare(method: Method, args: QueryOptions & ToDatacenter): Promise<void> | undefined {
+    if (traitsOf(method).direct !== 'always') return undefined
+    const { host, router, datacenter } = this.#deps
+    const servers = router.responsive(datacenter)
+    return this.#mayRoute(method, args, servers) && host.now() >= this.#expiresAt
+      ? this.#sharedLookup(servers)
+      : undefined
   }
 
   /**
@@ -80,8 +82,9 @@ export class LeaderRoute {
   }
 
   /** Whether this server led at the last lookup, or is the only one. */
-  leads(address: string, servers: readonly ServerInfo[]): boolean {
-    return servers.length === 1 || address === this.#address
+  leads(address: string): boolean {
+    const { router, datacenter } = this.#deps
+    return router.responsive(datacenter).length === 1 || address === this.#address
   }
 
   /** Reports a failed call. */

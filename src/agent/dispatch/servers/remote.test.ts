@@ -13,7 +13,7 @@ suite('callDatacenter', () => {
   })
   const callDc2 = (router: ReturnType<typeof servers>, call: () => Promise<never>) =>
     callDatacenter(
-      { host: { now: () => 0 } as never, config: {} as never, router, pool: { call } },
+      { host: { now: () => 0 } as never, config: {} as never, router: router as never, pool: { call } },
       'dc2',
       'KVS.Get',
       {} as never,

@@ -107,7 +107,8 @@ test('a write goes to a server that gossip has marked as failed only if that res
       pool: { onSuspect() {}, onOldWatch() {}, onQueued() {}, call },
       log: silentLog,
     } as unknown as RouterDeps)
-    const outcome = router.send(server, 'KVS.Apply', {}, async () => 'written')
+    assert.ok(router.needsProbe(server))
+    const outcome = router.requireResponse(server).then(() => 'written')
     outcomes.push(await outcome.catch(({ message, sent }: ConnectionLost) => `${message}, sent: ${sent}`))
   }
   assert.deepEqual(outcomes, ['written', 'written', 'EOF, sent: false', 'i/o timeout, sent: false'])

@@ -1,4 +1,5 @@
 /** The parts of a router that tests of its callers do not look at. */
+import { InFlightSet } from '../../../base/data/in-flight.ts'
 import { silentLog } from '../../../base/logging/log.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import type { Host } from '../../../host/host.ts'
@@ -29,15 +30,16 @@ export function routerTo(
 }
 
 /** No hedging, no deadline, and no evidence of a leader. */
-export const PLAIN_ROUTING: Pick<
-  Router,
-  'send' | 'whileQuorum' | 'monitor' | 'checkSilent' | 'needsProbe' | 'contact'
-> = {
+export const PLAIN_ROUTING: Omit<Router, 'of' | 'responsive' | 'failed' | 'datacenters' | 'stop'> = {
   contact: new ServerContact({ now: () => 0, wake: () => () => {}, soon() {} }, 'dc1'),
   needsProbe: ({ failed }) => failed,
   checkSilent: () => false,
-  send: (server, _method, _args, attempt) => attempt(server),
-  whileQuorum: (_datacenter, _args, context, run) => run(context),
+  requireResponse: async () => {},
+  silenceListeners: new InFlightSet(),
+  hedgeTargets: () => [],
+  guardRead: () => undefined,
+  onReply() {},
+  onLost() {},
   monitor: {
     evidence: () => ({ quorumAt: Number.NEGATIVE_INFINITY }),
   } as unknown as ServerMonitor,

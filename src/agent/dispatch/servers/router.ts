@@ -7,6 +7,7 @@
  * unknown, so a server that can still respond keeps its connection.
  */
 
+import { InFlightSet } from '../../../base/data/in-flight.ts'
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Millis } from '../../../base/text/units.ts'
@@ -22,15 +23,14 @@ import { withoutStrays } from '../../../core/gossip/stray-servers.ts'
 import { drive } from '../../../host/drive.ts'
 import type { Host } from '../../../host/host.ts'
 import { settledWithin } from '../../../host/sleep.ts'
-import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter } from '../../../model/query.ts'
-import type { CallContext, Method } from '../../../model/rpc.ts'
+import type { CallContext } from '../../../model/rpc.ts'
 import type { PoolName } from '../../network/gossip/pool.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
 import { ConnectionLost, type Pool } from '../../network/rpc/pool.ts'
 import { avoidedServers } from './avoided-servers.ts'
+import type { QuorumGuard } from './call.ts'
 import { type LocalServers, ServerContact } from './contact.ts'
-import { Hedging } from './hedging.ts'
 import { isWaitingRead } from './hold.ts'
 import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
 import { UnreachableServers } from './unreachable-servers.ts'
@@ -39,6 +39,8 @@ import { UnreachableServers } from './unreachable-servers.ts'
 const REFRESH_INTERVAL_MS: Millis = 250
 /** How long a call waits for the probe of a server that gossip has marked as failed. */
 const FAILED_PROBE_MS: Millis = 1_000
+
+export type SilenceListener = (address: string, stage: 'stalled' | 'suspect') => void
 
 export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   readonly monitor: ServerMonitor
@@ -49,22 +51,20 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
   checkSilent(server: ServerInfo): boolean
   /** Whether gossip has marked the server as failed, or had lost all servers until a moment ago. */
   needsProbe(server: ServerInfo): boolean
+  /** Resolves when a call may go to a server that `needsProbe`. @throws ConnectionLost */
+  requireResponse(server: ServerInfo): Promise<void>
+  /** The hedged calls in flight. They learn of each server that falls silent, and on a client agent of stalls too. */
+  readonly silenceListeners: InFlightSet<SilenceListener>
+  /** The servers that may get a further copy of such a call, the best first. */
+  hedgeTargets(datacenter: string): readonly ServerInfo[]
   /**
-   * Makes one attempt of a call. If the server goes silent, a read or a renewal is also sent to another. A server that
-   * `needsProbe` must first respond to one, so that no write is sent to a frozen process.
-   */
-  send<R>(server: ServerInfo, method: Method, args: unknown, attempt: (to: ServerInfo) => Promise<R>): Promise<R>
-  /**
-   * Runs a call with all its attempts. A blocking read that is not stale fails once there has long been no evidence of
-   * a leader (core/servers/quorum-wait.ts).
    * @param datacenter that of the servers which are called
+   * @returns undefined unless the call is a blocking read that is not stale
    */
-  whileQuorum<R>(
-    datacenter: string,
-    args: unknown,
-    context: CallContext,
-    run: (context: CallContext) => Promise<R>,
-  ): Promise<R>
+  guardRead(datacenter: string, args: QueryOptions & ToDatacenter, context: CallContext): QuorumGuard | undefined
+  onReply(server: ServerInfo, reply: unknown): void
+  /** A call to another datacenter could not reach the server. */
+  onLost(server: ServerInfo): void
   stop(): void
 }
 
@@ -150,14 +150,16 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     return known.length < 2 || !known.some(isAvoided) || holdsCalls() ? known : byAvailability(known, isAvoided)
   }
 
-  const hedging = new Hedging((wanted) => (holdsCalls() ? [] : responsive(wanted)))
+  const silenceListeners = new InFlightSet<SilenceListener>()
   pool.onSuspect((address, stage) => {
-    // Before DNS turns to its last known answer.
-    if (stage === 'stalled') return void (area === 'lan' && hedging.onStall(address))
+    if (stage === 'stalled') {
+      if (area === 'lan') for (const listener of silenceListeners) listener(address, stage)
+      return
+    }
     const server = chosen().find((each) => each.address === address)
     if (server === undefined) return
     monitor.send({ kind: 'suspect', server })
-    hedging.onSuspect(address)
+    for (const listener of silenceListeners) listener(address, stage)
     contact.onSilence()
     // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials
     // above all.
@@ -179,24 +181,20 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       if (isSilent) monitor.send({ kind: 'probe', address, toleratedMs: FAILED_PROBE_MS })
       return isSilent
     },
-    async send(server, method, args, call) {
-      const attempt = area === 'wan' ? unreachable.watching(call) : call
-      if (needsProbe(server)) await requireResponse(host, monitor.probe(server.address), contact)
-      const isHedged = !(args as QueryOptions).MinQueryIndex && traitsOf(method).retry === 'hedged'
-      const reply = await (isHedged
-        ? hedging.call(server, attempt, (args as QueryOptions).AllowStale)
-        : attempt(server))
+    requireResponse: ({ address }) => requireResponse(host, monitor.probe(address), contact),
+    silenceListeners,
+    hedgeTargets: (wanted) => (holdsCalls() ? [] : responsive(wanted).filter((each) => !each.failed)),
+    guardRead(via, args, context) {
+      if (!isWaitingRead(args) || of(via).length === 0) return undefined
+      // A read for another datacenter needs no leader in this one.
+      const needsLeader = (args.Datacenter || via) === via
+      return monitor.guardRead({ datacenter: via, needsLeader, isConsistent: args.RequireConsistent === true }, context)
+    },
+    onReply(server, reply) {
       contact.onResponse()
       monitor.onReply(server, reply as Partial<QueryMeta>)
-      return reply
     },
-    whileQuorum(via, args, context, run) {
-      if (!isWaitingRead(args) || of(via).length === 0) return run(context)
-      // A read for another datacenter needs no leader in this one.
-      const needsLeader = ((args as ToDatacenter).Datacenter || via) === via
-      const isConsistent = (args as QueryOptions).RequireConsistent === true
-      return monitor.whileQuorum({ datacenter: via, needsLeader, isConsistent }, context, run)
-    },
+    onLost: unreachable.onLost,
     stop() {
       contact.stop()
       driven.stop()

@@ -17,6 +17,7 @@ import { refusedStatus, type ServerStatus, serverStatus } from '../../../model/c
 import type { QueryMeta } from '../../../model/query.ts'
 import type { CallContext } from '../../../model/rpc.ts'
 import { ConnectionLost, type Pool, type ServerConnections } from '../../network/rpc/pool.ts'
+import type { QuorumGuard } from './call.ts'
 import { callTargets } from './failover.ts'
 import { QUORUM_LOSS_MS, quorumLost } from './hold.ts'
 
@@ -102,24 +103,25 @@ export class ServerMonitor {
     return this.#core.ageMs(now, address)
   }
 
-  /** Runs a blocking read, and fails it once there has long been no evidence of a leader. */
-  async whileQuorum<R>(
+  /** Begins to watch the evidence of a leader for a blocking read. */
+  guardRead(
     needs: Pick<WaitingRead, 'datacenter' | 'needsLeader' | 'isConsistent'>,
     context: CallContext,
-    run: (context: CallContext) => Promise<R>,
-  ): Promise<R> {
+  ): QuorumGuard {
     const signal = new Cancellation()
     const unfollow = signal.follow(context.signal)
     const read = { arrivedAt: this.#deps.host.now(), signal, ...needs }
     this.send({ kind: 'read-began', read })
-    try {
-      return await run({ ...context, signal })
-    } catch (error) {
-      const hasExpired = signal.aborted && !context.signal?.aborted
-      throw hasExpired ? quorumLost(read.arrivedAt, evidenceFor(read, this.evidence(read.datacenter)), error) : error
-    } finally {
-      unfollow()
-      this.send({ kind: 'read-ended', read })
+    return {
+      signal,
+      explain: (error) => {
+        const hasExpired = signal.aborted && !context.signal?.aborted
+        return hasExpired ? quorumLost(read.arrivedAt, evidenceFor(read, this.evidence(read.datacenter)), error) : error
+      },
+      end: () => {
+        unfollow()
+        this.send({ kind: 'read-ended', read })
+      },
     }
   }
 

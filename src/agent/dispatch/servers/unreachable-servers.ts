@@ -3,13 +3,11 @@ import { setNewest } from '../../../base/data/recent.ts'
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import type { Host } from '../../../host/host.ts'
-import { ConnectionLost, type Pool } from '../../network/rpc/pool.ts'
+import type { Pool } from '../../network/rpc/pool.ts'
 
 /** It outlasts a call's timeouts at the other servers. No call may come to notice a server's return. */
 const REMEMBERED_MS: Millis = 30_000
 const SERVERS_MAX = 256
-
-type Attempt<R> = (to: ServerInfo) => Promise<R>
 
 export class UnreachableServers {
   readonly #host: Pick<Host, 'now'>
@@ -28,11 +26,7 @@ export class UnreachableServers {
     return this.#host.now() - (this.#lostAt.get(address) ?? Number.NEGATIVE_INFINITY) < REMEMBERED_MS
   }
 
-  watching<R>(attempt: Attempt<R>): Attempt<R> {
-    return (to) =>
-      attempt(to).catch((error: unknown) => {
-        if (error instanceof ConnectionLost) setNewest(this.#lostAt, to.address, this.#host.now(), SERVERS_MAX)
-        throw error
-      })
+  readonly onLost = ({ address }: ServerInfo): void => {
+    setNewest(this.#lostAt, address, this.#host.now(), SERVERS_MAX)
   }
 }

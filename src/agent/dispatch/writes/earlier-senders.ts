@@ -13,7 +13,7 @@ import { ConsulError, isAclError } from '../../../model/errors.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import { idRefusalOf, type WriteId } from '../../../model/write-id.ts'
 import type { FeatureGate } from '../feature-gate.ts'
-import { failureOf } from '../servers/retry.ts'
+import { failureOf } from '../servers/failures.ts'
 import type { IdentifiedWrites } from './identified-writes.ts'
 
 /** The IDs of the senders whose writes may still arrive, one per line, the oldest first. */

@@ -1,5 +1,5 @@
 /**
- * Gives each write that this agent accepts an identity, with which retry.ts may send it again after an unknown outcome
+ * Gives each write that this agent accepts an identity, with which it may be sent again after an unknown outcome
  * (docs/internals/exactly-once.md). Only this agent does that. The servers on the way pass the identity on, and report
  * an unknown outcome instead of retrying it, so the sender knows of every copy that may exist.
  */

@@ -8,6 +8,7 @@ import type { Address, Conn, ConnHandler } from '../../../host/host.ts'
 import { withScheduler } from '../../../host/scheduler.ts'
 import { FEATURE_TAG, QUEUE_NOTICES_LEVEL } from '../../../model/features.ts'
 import { World } from '../../../sim/world.ts'
+import { sendHedged } from '../../dispatch/servers/hedging.ts'
 import { runRouter } from '../../dispatch/servers/router.ts'
 import { peersHost } from '../tls/dial.ts'
 import { HandshakeQueue, type Purpose } from './handshake-queue.ts'
@@ -283,7 +284,7 @@ test('a stale read does not wait in the queue, but is sent to another server as 
       sent.push([address, world.now - readAt])
       return pool.call(address, 'Catalog.ListNodes', {})
     }
-    router.send(router.of('dc1')[0]!, 'Catalog.ListNodes', { AllowStale: true }, attempt).catch(() => {})
+    sendHedged(router, router.of('dc1')[0]!, 'Catalog.ListNodes', { AllowStale: true }, attempt).catch(() => {})
     await world.run(readAt + 400)
     assert.deepEqual(
       sent.map(([address]) => address),

@@ -3,7 +3,7 @@ import { test } from 'node:test'
 import type { Failure } from '../../../core/retry/rule.ts'
 import { ConsulError, errorFromText } from '../../../model/errors.ts'
 import { ConnectionLost } from '../../network/rpc/pool.ts'
-import { failureOf } from './retry.ts'
+import { failureOf } from './failures.ts'
 
 const FAILURES: [Failure, Error][] = [
   ['unsent', new ConnectionLost('refused', false)],
