@@ -6,7 +6,9 @@ export type DecisionTable<Outcome, Facts> = readonly (readonly [Outcome, Conditi
 
 /** @returns the outcome of the first row that applies */
 export function decide<Outcome, Facts>(table: DecisionTable<Outcome, Facts>, facts: Facts): Outcome | undefined {
-  return table.find(([, condition]) => holds(condition, facts))?.[0]
+  // A client agent looks each server up for every call, so this creates no closure or iterator.
+  for (let i = 0; i < table.length; i++) if (holds(table[i]![1], facts)) return table[i]![0]
+  return undefined
 }
 
 function holds<Facts>(condition: Condition<Facts>, facts: Facts): boolean {

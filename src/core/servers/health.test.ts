@@ -14,6 +14,13 @@ type Behavior = 'healthy' | 'lag' | 'link' | 'election' | 'refuses connections' 
 
 const SERVERS = ['a', 'b', 'c'].map((address) => ({ address, datacenter: 'dc1' }) as ServerInfo)
 const [A, B] = SERVERS as [ServerInfo, ServerInfo]
+const TOPOLOGY = {
+  datacenter: 'dc1',
+  all: () => SERVERS,
+  of: () => SERVERS,
+  link: () => ({ isOpen: true, isQueued: false, isSuspect: false, slowness: 1 }),
+  holdsCalls: () => false,
+}
 
 function statusOf(behavior: Behavior, sentAt: number): ServerStatus | undefined {
   if (behavior === 'refuses connections') return undefined
@@ -31,11 +38,9 @@ function describe(effect: HealthEffect): string {
 
 /** @param script inputs with their times. Only server a misbehaves, and only it may be watched */
 function transcript(behavior: Behavior, isWatched: boolean, script: [number, HealthInput][], until: number): string[] {
-  const of = () => SERVERS
-  const topology = { all: of, alternatives: of, responsive: of, isSteady: () => true }
   const watched = (address: string) => isWatched && address === 'a'
   const core = checked(
-    new ServerHealth(0, { ...topology, isWatched: watched }, { pollMs: 4_500, quorumLossMs: 13_000, holdMs: 7_000 }),
+    new ServerHealth(0, { ...TOPOLOGY, isWatched: watched }, { pollMs: 4_500, quorumLossMs: 13_000, holdMs: 7_000 }),
   )
   const lines: string[] = []
   for (const inputs = [...script]; ;) {
@@ -59,6 +64,7 @@ const need = (at: number, toleratedMs: number): [number, HealthInput] => [
   { kind: 'probe', address: 'a', toleratedMs },
 ]
 const review = (at: number): [number, HealthInput] => [at, { kind: 'review', server: A }]
+const oldWatch = (at: number): [number, HealthInput] => [at, { kind: 'old-watch', address: 'a' }]
 const suspect = (at: number, server: ServerInfo): [number, HealthInput] => [at, { kind: 'suspect', server }]
 
 function waiting(at: number, isConsistent: boolean, needsLeader = true): [number, HealthInput] {
@@ -121,6 +127,27 @@ const CASES: Record<string, [...Parameters<typeof transcript>, expected: string[
     30_000,
     ['29999 demote a'],
   ],
+  'a second silence moves its watches too, but not to a server that has been silent': [
+    'healthy',
+    true,
+    [suspect(0, B), suspect(1, A), suspect(2, A)],
+    2,
+    ['2 demote a', '2 leave a (silence) for c'],
+  ],
+  'an old watch has its server probed, and reviewed once that is known to be cut off': [
+    'link',
+    false,
+    [oldWatch(0), oldWatch(100)],
+    100,
+    [...probes(0, 100), '100 leave a (link) for b,c'],
+  ],
+  'old watches probe a healthy server four times a second': [
+    'healthy',
+    false,
+    [oldWatch(0), oldWatch(249), oldWatch(250)],
+    250,
+    probes(0, 250),
+  ],
   'a waiting read needs no probes besides the polls': [
     'healthy',
     true,
@@ -169,8 +196,7 @@ for (const [name, [behavior, isWatched, script, until, expected]] of Object.entr
   test(name, () => assert.deepEqual(transcript(behavior, isWatched, script, until), expected))
 
 test('a server whose connection has gone silent has no known age until it responds again', () => {
-  const of = () => SERVERS
-  const topology = { all: of, alternatives: of, responsive: of, isSteady: () => true, isWatched: () => true }
+  const topology = { ...TOPOLOGY, isWatched: () => true }
   const core = checked(new ServerHealth(0, topology, { pollMs: 4_500, quorumLossMs: 13_000, holdMs: 7_000 }))
   core.step(0, { kind: 'probed', address: 'a', status: statusOf('healthy', 0) })
   core.step(800, { kind: 'suspect', server: A })

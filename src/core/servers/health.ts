@@ -1,65 +1,42 @@
 /**
- * What an agent knows of each server's health and age, and when it asks again.
+ * What an agent knows of each server's health and age, and what it does about it. All evidence goes into one record per
+ * server (server-record.ts), and one table says what follows (server-rules.ts).
  *
  * A blocking query or stream is silent both when nothing changes and when its server is frozen, cut off or lagging.
- * Only a round trip tells these apart, so all knowledge comes from one probe, `Status.RaftStats`. A server has at most
- * one in flight, and all consumers share its result. Each consumer declares how old a probe it tolerates:
+ * Only a round trip tells these apart: the probe, `Status.RaftStats`. A server has at most one in flight, and all
+ * consumers share its result. Each consumer declares how old a probe it tolerates:
  *
  *     a blocking query or stream          `pollMs`
  *     a read that relies on the leader    see quorum-wait.ts
  *     views                               see `onViewRead`
  *     any other                           what it passes with the input `probe`
  *
- * Any probe updates a server's verdict, but only a review acts on it, so that a short loss of contact moves no more
- * agents than the polls see. A review leaves a server only once another has proved to be better, so an election moves
- * no agent.
+ * Any probe updates a server's verdict, but only a review moves its watches, and only once another server has proved to
+ * be better.
  *
- *     resting --(poll, old reply, lag, new stream)--> judging --(bad verdict)--> leaving --(search ended)--> resting
+ *     resting --(poll, old reply, a `reaction`)--> judging --(bad verdict)--> leaving --(search ended)--> resting
  *
- * While a server is being judged, its probe is in flight. Every probe ends, and so does every review.
+ * While a server is being judged, its probe is in flight. Every probe ends, and so does every review. At most one server
+ * is taken for the leader, and at most one is shunned as such.
  */
-import { assert } from '../../base/assert.ts'
+import { assert, unreachable } from '../../base/assert.ts'
 import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { ServerStatus } from '../../model/cluster/server-status.ts'
 import type { ServerInfo } from '../gossip/servers.ts'
 import { type Evidence, NO_EVIDENCE, type QuorumTimes, QuorumWait, type WaitingRead } from './quorum-wait.ts'
-import { ReadRate } from './read-rate.ts'
+import { type Link, NEVER, ServerRecord, type Verdict } from './server-record.ts'
+import { type DialAction, decideOn, decideOnDial, type Outcome, type Question, type Situation } from './server-rules.ts'
 
 /** Minimum time from the end of one review of a server to the next. */
 const REVIEW_INTERVAL_MS: Millis = 1_000
-/** A server that falls silent twice within this time is demoted. One pause moves no agent. */
-const SUSPECT_AGAIN_MS: Millis = 15_000
-/** A connection with many calls in flight is never silent, however slow its path. The probes show that. */
-const SLOW_PROBE_MS: Millis = 1_000
+/** Minimum time from one probe to another that a watch asks for. */
+const WATCH_PROBE_INTERVAL_MS: Millis = 250
 /** Minimum time from one probe to another that views ask for. */
 export const VIEW_PROBE_INTERVAL_MS: Millis = 500
 /** Before this many reads of views have used a probe, the next waits until the views are that old. */
 const VIEW_READS_PER_PROBE = 20
 const VIEW_RENEWAL_MS: Millis = 1_000
-const VIEW_RATE_WINDOW_MS: Millis = 2_000
-const NEVER = Number.NEGATIVE_INFINITY
-
-/** By the last probe. `link` and `lag` are the server's own report: it is cut off from its leader, or behind it. */
-type Verdict = 'unknown' | 'healthy' | 'slow' | 'link' | 'lag' | 'no response'
-
-interface Tracked {
-  verdict: Verdict
-  /** The last status that the server has reported. Its times remain valid bounds when a later probe fails. */
-  status: ServerStatus | undefined
-  /** When the last probe was sent. */
-  probedAt: Instant
-  /** When one last got a response. */
-  respondedAt: Instant
-  isProbing: boolean
-  review: { state: 'resting'; until: Instant } | { state: 'judging'; server: ServerInfo } | { state: 'leaving' }
-  suspectAt: Instant
-  /** How many of the last probes in a row were slow. */
-  slowProbes: number
-  /** Since the last probe. */
-  viewReads: number
-  readonly viewRate: ReadRate
-}
 
 export type HealthInput =
   | Tick
@@ -71,6 +48,16 @@ export type HealthInput =
   | { kind: 'review'; server: ServerInfo }
   /** The connection to the server has gone silent. */
   | { kind: 'suspect'; server: ServerInfo }
+  /** A watch on the server needs a more recent age. */
+  | { kind: 'old-watch'; address: string }
+  /** A stream is being opened, and the server's status is recent. */
+  | { kind: 'new-stream'; server: ServerInfo }
+  /** The server has lost a call, or could not serve it. */
+  | { kind: 'call-failed'; server: ServerInfo; wasSilent: boolean }
+  /** A call to another datacenter, or a hedged copy of one, could not reach the server. */
+  | { kind: 'lost'; address: string }
+  /** A lookup has ended, with an address if that server has confirmed that it leads. */
+  | { kind: 'leader-found'; address: string | undefined }
   | { kind: 'searched'; address: string }
   | { kind: 'read-began' | 'read-ended'; read: WaitingRead }
 
@@ -79,8 +66,8 @@ export type HealthEffect =
   | { kind: 'probe'; address: string }
   /** Move the server to the back of its list. */
   | { kind: 'demote'; server: ServerInfo }
-  /** Switch to the first candidate for which `isBetter` holds after a probe, and report back with `searched`. */
-  | { kind: 'search'; server: ServerInfo; reason: Verdict; candidates: ServerInfo[] }
+  /** Switch to the first candidate whose `comparison` is better after a probe, and report back with `searched`. */
+  | { kind: 'search'; server: ServerInfo; reason: Verdict | 'silence'; candidates: ServerInfo[] }
   /** Fail the read. */
   | { kind: 'quorum-lost'; read: WaitingRead }
 
@@ -88,21 +75,22 @@ export type HealthEffect =
 export interface Topology {
   /** The servers among which this agent chooses. Others can be probed, but are never reviewed. */
   all(): readonly ServerInfo[]
-  /** The servers to which watches may move, in the order of preference. Failed ones are passed over. */
-  alternatives(datacenter: string): readonly ServerInfo[]
-  /** In the order of preference, but servers that are silent at this moment come last. */
-  responsive(datacenter: string): readonly ServerInfo[]
+  /** The agent's own. Only its servers send notices. */
+  readonly datacenter: string
+  /** In the order of gossip's list. */
+  of(datacenter: string): readonly ServerInfo[]
+  link(address: string): Link | undefined
   /** Whether a blocking query or stream waits for the server. */
   isWatched(address: string): boolean
-  /** Whether the path to the server has been free of stalls. */
-  isSteady(address: string): boolean
+  /** Whether a partition has just ended (contact.ts). Any suspicion then dates from it, so no call or watch moves. */
+  holdsCalls(): boolean
 }
 
 export class ServerHealth implements Core<HealthInput, HealthEffect> {
   readonly #topology: Topology
   readonly #times: QuorumTimes
   /** By address. */
-  readonly #servers = new Map<string, Tracked>()
+  readonly #records = new Map<string, ServerRecord>()
   /** By datacenter. */
   readonly #evidence = new Map<string, Evidence>()
   readonly #waits = new Map<string, QuorumWait>()
@@ -115,15 +103,44 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     this.#pollAt = now + times.pollMs
   }
 
-  statusOf(address: string): ServerStatus | undefined {
-    return this.#servers.get(address)?.status
+  recordOf(address: string): Readonly<ServerRecord> | undefined {
+    return this.#records.get(address)
   }
 
-  /** An upper bound of the age of the server's state; infinite if it knows no leader or does not respond. */
+  /** Classifies the server, and looks the question up in the table. */
+  decide<Q extends Question>(now: Instant, question: Q, server: ServerInfo, situation?: Situation): Outcome<Q> {
+    const facts = this.#record(server.address).classify(now, server, this.#topology.link(server.address))
+    return decideOn(question, situation === undefined ? facts : { ...facts, ...situation })
+  }
+
+  /** The servers for the next call, by their `place`. One that is restarting is left out if another can be called. */
+  responsive(now: Instant, datacenter: string): readonly ServerInfo[] {
+    const known = this.#topology.of(datacenter)
+    if (known.length < 2 || this.#areAllUsual(now, known) || this.#topology.holdsCalls()) return known
+    const hasWorking = this.#connections(now).includes('working')
+    const ranks = { usual: 0, 'after-a-working-one': hasWorking ? 1 : 0, later: 1, last: 2 }
+    const rank = (server: ServerInfo) => ranks[this.decide(now, 'place', server)]
+    const hasUsual = known.some((server) => rank(server) === 0)
+    return known.filter((server) => !(server.restarting && hasUsual)).sort((a, b) => rank(a) - rank(b))
+  }
+
+  /** What the dial to a server does at a notice that its handshake waits. */
+  actionForDial(now: Instant, address: string, hasCalls: boolean): DialAction {
+    const others = this.#connections(now, address)
+    const elsewhere = (['working', 'queued'] as const).find((best) => others.includes(best)) ?? 'none'
+    return decideOnDial({ hasCalls, isWatched: this.#topology.isWatched(address), elsewhere })
+  }
+
+  /** The servers to dial again. Two rarely fail at once, but a firewall forgets all connections. */
+  forgotten(now: Instant, datacenter: string): ServerInfo[] {
+    const byCause = Object.groupBy(this.#topology.of(datacenter), (server) => this.decide(now, 'silence', server))
+    const { sudden = [], loss } = byCause
+    return sudden.length > 1 && loss === undefined ? sudden : []
+  }
+
+  /** See `ServerRecord.ageMs`. */
   ageMs(now: Instant, address: string): Millis {
-    const { verdict, status, suspectAt, respondedAt } = this.#tracked(address)
-    const isSilent = verdict === 'no response' || suspectAt > respondedAt
-    return !isSilent && status?.knownLeader ? now - status.freshAt : Number.POSITIVE_INFINITY
+    return this.#record(address).ageMs(now)
   }
 
   /**
@@ -132,20 +149,14 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
    * @returns whether the views need a probe now
    */
   onViewRead(now: Instant, address: string, weight: number): boolean {
-    const tracked = this.#tracked(address)
-    tracked.viewReads += weight
-    const isUsedUp = tracked.viewReads >= VIEW_READS_PER_PROBE || this.ageMs(now, address) >= VIEW_RENEWAL_MS
-    return tracked.viewRate.add(now, weight) && isUsedUp && this.#isDue(now, address, VIEW_PROBE_INTERVAL_MS)
+    const record = this.#record(address)
+    record.viewReads += weight
+    const isUsedUp = record.viewReads >= VIEW_READS_PER_PROBE || record.ageMs(now) >= VIEW_RENEWAL_MS
+    return record.viewRate.add(now, weight) && isUsedUp && record.needsProbe(now, VIEW_PROBE_INTERVAL_MS)
   }
 
   evidence(datacenter: string): Evidence {
     return this.#evidence.get(datacenter) ?? NO_EVIDENCE
-  }
-
-  /** Whether a candidate that has just been probed is better than a server with this verdict. */
-  isBetter(address: string, reason: Verdict): boolean {
-    const { verdict, slowProbes } = this.#tracked(address)
-    return reason === 'slow' ? verdict === 'healthy' && slowProbes === 0 : verdict === 'healthy' || verdict === 'slow'
   }
 
   step(now: Instant, input: HealthInput): void {
@@ -161,11 +172,24 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
       case 'review':
         return this.#review(now, input.server)
       case 'suspect':
-        if (this.#wasSuspect(now, input.server)) this.#onSuspectAgain(now, input.server)
-        this.#tracked(input.server.address).suspectAt = now
+        this.#react(now, 'silence', input.server)
+        this.#record(input.server.address).suspectAt = now
+        return
+      case 'old-watch':
+        return this.#onOldWatch(now, input.address)
+      case 'new-stream':
+        return this.#react(now, 'new-stream', input.server)
+      case 'call-failed':
+        return this.#onCallFailed(now, input.server, input.wasSilent)
+      case 'lost':
+        this.#record(input.address).lostAt = now
+        return
+      case 'leader-found':
+        for (const record of this.#records.values()) record.leads = false
+        if (input.address !== undefined) this.#record(input.address).leads = true
         return
       case 'searched':
-        this.#tracked(input.address).review = { state: 'resting', until: now + REVIEW_INTERVAL_MS }
+        this.#record(input.address).review = { state: 'resting', until: now + REVIEW_INTERVAL_MS }
         return
       case 'read-began': {
         const wait = this.#waitOf(input.read)
@@ -174,6 +198,8 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
       }
       case 'read-ended':
         return this.#waitOf(input.read).delete(input.read)
+      default:
+        return unreachable(input)
     }
   }
 
@@ -188,35 +214,127 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
   }
 
   check(): void {
-    for (const { verdict, status, isProbing, review, slowProbes } of this.#servers.values()) {
-      assert(review.state !== 'judging' || isProbing, 'a server that is being judged has a probe in flight')
-      assert(verdict !== 'slow' || slowProbes > 1, 'one slow probe does not make a server slow')
-      if (verdict === 'no response') assert(slowProbes === 0, 'a failed probe ends a series of slow ones')
-      else assert((verdict === 'unknown') === (status === undefined), 'a verdict rests on a status')
-    }
+    const records = [...this.#records.values()]
+    for (const record of records) record.check()
+    assert(records.filter(({ leads }) => leads).length <= 1, 'at most one server is taken for the leader')
+    assert(records.filter(({ shunnedAt }) => shunnedAt > NEVER).length <= 1, 'at most one server is shunned')
     for (const wait of this.#waits.values()) wait.check()
   }
 
-  #tracked(address: string): Tracked {
-    let tracked = this.#servers.get(address)
-    if (tracked === undefined) {
-      const review = { state: 'resting', until: NEVER } as const
-      const health = { verdict: 'unknown', status: undefined, probedAt: NEVER, respondedAt: NEVER } as const
-      const views = { viewReads: 0, viewRate: new ReadRate(VIEW_RATE_WINDOW_MS) }
-      tracked = { ...health, ...views, isProbing: false, review, suspectAt: NEVER, slowProbes: 0 }
-      this.#servers.set(address, tracked)
+  #record(address: string): ServerRecord {
+    let record = this.#records.get(address)
+    if (record === undefined) {
+      record = new ServerRecord()
+      this.#records.set(address, record)
     }
-    return tracked
+    return record
+  }
+
+  #areAllUsual(now: Instant, servers: readonly ServerInfo[]): boolean {
+    for (let i = 0; i < servers.length; i++) if (this.decide(now, 'place', servers[i]!) !== 'usual') return false
+    return true
+  }
+
+  /** Those to the servers of the agent's datacenter. */
+  #connections(now: Instant, exceptTo?: string): Outcome<'connection'>[] {
+    const servers = this.#topology.of(this.#topology.datacenter).filter(({ address }) => address !== exceptTo)
+    return servers.map((server) => this.decide(now, 'connection', server))
+  }
+
+  #react(now: Instant, event: Situation['event'] & {}, server: ServerInfo): void {
+    const reaction = this.decide(now, 'reaction', server, {
+      event,
+      isWatched: this.#topology.isWatched(server.address),
+    })
+    if (reaction === 'review') this.#review(now, server, event === 'probe')
+    if (reaction === 'demote' || reaction === 'demote-and-leave') this.#effects.push({ kind: 'demote', server })
+    if (reaction !== 'demote-and-leave' || this.#record(server.address).review.state === 'leaving') return
+    const candidates = this.#refuges(now, server, 'silence')
+    if (candidates.length > 0) this.#leave(server, 'silence', candidates)
+  }
+
+  #onOldWatch(now: Instant, address: string): void {
+    this.#probe(now, address, WATCH_PROBE_INTERVAL_MS)
+    const server = this.#topology.all().find((each) => each.address === address)
+    if (server !== undefined) this.#react(now, 'old-watch', server)
+  }
+
+  #onCallFailed(now: Instant, server: ServerInfo, wasSilent: boolean): void {
+    this.#effects.push({ kind: 'demote', server })
+    const failed = this.#record(server.address)
+    if (failed.leads && wasSilent)
+      for (const record of this.#records.values()) record.shunnedAt = record === failed ? now : NEVER
+    failed.leads = false
+  }
+
+  #onProbed(now: Instant, address: string, status: ServerStatus | undefined): void {
+    const record = this.#record(address)
+    record.onProbed(now, status, record.slowProbes > 0 ? this.#topology.link(address) : undefined)
+    for (const server of this.#topology.all()) {
+      if (server.address !== address) continue
+      if (status !== undefined) this.#addEvidence(server.datacenter, status)
+      this.#react(now, 'probe', server)
+    }
+    if (record.review.state === 'judging') this.#judge(now, record, record.review.server)
+  }
+
+  #addEvidence(datacenter: string, status: ServerStatus): void {
+    const { quorumAt, respondedAt } = this.evidence(datacenter)
+    this.#evidence.set(datacenter, {
+      quorumAt: Math.max(quorumAt, status.quorumAt),
+      respondedAt: Math.max(respondedAt, status.sentAt),
+    })
   }
 
   #poll(now: Instant): void {
     const servers = this.#topology.all()
     this.#pollAt = now + this.#times.pollMs
-    for (const address of this.#servers.keys()) {
+    for (const [address, record] of this.#records) {
       const isListed = servers.some((server) => server.address === address)
-      if (!isListed && this.#isDue(now, address, this.#times.pollMs)) this.#servers.delete(address)
+      if (isListed || !record.needsProbe(now, this.#times.pollMs)) continue
+      const remainder = record.unlisted(now)
+      if (remainder === undefined) this.#records.delete(address)
+      else this.#records.set(address, remainder)
     }
     for (const server of servers) if (this.#topology.isWatched(server.address)) this.#review(now, server)
+  }
+
+  #probe(now: Instant, address: string, toleratedMs: Millis): void {
+    const record = this.#record(address)
+    if (!record.needsProbe(now, toleratedMs)) return
+    record.isProbing = true
+    record.probedAt = now
+    record.viewReads = 0
+    this.#effects.push({ kind: 'probe', address })
+  }
+
+  /** @param wasJustProbed whether the review takes the verdict of the probe that is ending */
+  #review(now: Instant, server: ServerInfo, wasJustProbed = false): void {
+    const record = this.#record(server.address)
+    if (record.review.state !== 'resting' || now < record.review.until) return
+    record.review = { state: 'judging', server }
+    if (!wasJustProbed) this.#probe(now, server.address, 0)
+  }
+
+  /**
+   * A server that does not respond is left even if its streams are alive, since nothing tells whether they are current.
+   */
+  #judge(now: Instant, record: ServerRecord, server: ServerInfo): void {
+    if (record.verdict === 'healthy') record.review = { state: 'resting', until: now + REVIEW_INTERVAL_MS }
+    else this.#leave(server, record.verdict, this.#refuges(now, server, record.verdict))
+  }
+
+  /** The servers to which the watches of this one may move, the best first. */
+  #refuges(now: Instant, server: ServerInfo, leaving: Verdict | 'silence'): ServerInfo[] {
+    if (this.#topology.holdsCalls()) return []
+    const others = this.#topology.of(server.datacenter).filter(({ address }) => address !== server.address)
+    const byRank = Object.groupBy(others, (other) => this.decide(now, 'refuge', other, { leaving }))
+    return [...(byRank.first ?? []), ...(byRank['last-resort'] ?? [])]
+  }
+
+  #leave(server: ServerInfo, reason: Verdict | 'silence', candidates: ServerInfo[]): void {
+    this.#record(server.address).review = { state: 'leaving' }
+    this.#effects.push({ kind: 'search', server, reason, candidates })
   }
 
   #waitOf({ datacenter, needsLeader }: WaitingRead): QuorumWait {
@@ -229,96 +347,7 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
   #advance(now: Instant, wait: QuorumWait): void {
     const { expired, needsProbe } = wait.advance(now, this.evidence(wait.datacenter))
     for (const read of expired) this.#effects.push({ kind: 'quorum-lost', read })
-    const server = needsProbe ? this.#topology.responsive(wait.datacenter)[0] : undefined
+    const server = needsProbe ? this.responsive(now, wait.datacenter)[0] : undefined
     if (server !== undefined) this.#probe(now, server.address, 0)
-  }
-
-  #isDue(now: Instant, address: string, toleratedMs: Millis): boolean {
-    const { isProbing, probedAt } = this.#tracked(address)
-    return !isProbing && now - probedAt >= toleratedMs
-  }
-
-  #probe(now: Instant, address: string, toleratedMs: Millis): void {
-    if (!this.#isDue(now, address, toleratedMs)) return
-    const tracked = this.#tracked(address)
-    tracked.isProbing = true
-    tracked.probedAt = now
-    tracked.viewReads = 0
-    this.#effects.push({ kind: 'probe', address })
-  }
-
-  #onProbed(now: Instant, address: string, status: ServerStatus | undefined): void {
-    const tracked = this.#tracked(address)
-    tracked.isProbing = false
-    tracked.status = status ?? tracked.status
-    if (status !== undefined) tracked.respondedAt = now
-    tracked.slowProbes = status !== undefined && now - status.sentAt >= SLOW_PROBE_MS ? tracked.slowProbes + 1 : 0
-    // A path that stalls loses packets, as all paths may. One that is only long does not.
-    const isFar = tracked.slowProbes > 1 && this.#topology.isSteady(address)
-    tracked.verdict = status === undefined ? 'no response' : status.degraded || (isFar ? 'slow' : 'healthy')
-    for (const server of this.#topology.all()) {
-      if (server.address !== address) continue
-      if (status === undefined) this.#effects.push({ kind: 'demote', server })
-      else this.#addEvidence(server.datacenter, status)
-      // Calls may have moved to another server, so that no old reply shows that the streams here lag.
-      const isLagging = tracked.verdict === 'lag' && this.#topology.isWatched(address)
-      if (isLagging && this.#mayReview(now, tracked)) tracked.review = { state: 'judging', server }
-    }
-    if (tracked.review.state === 'judging') this.#judge(now, tracked, tracked.review.server)
-  }
-
-  #addEvidence(datacenter: string, status: ServerStatus): void {
-    const { quorumAt, respondedAt } = this.evidence(datacenter)
-    this.#evidence.set(datacenter, {
-      quorumAt: Math.max(quorumAt, status.quorumAt),
-      respondedAt: Math.max(respondedAt, status.sentAt),
-    })
-  }
-
-  /** Its watches follow the calls, since a stream on a lossy path can stall for 10 s before it is replaced. */
-  #onSuspectAgain(now: Instant, server: ServerInfo): void {
-    this.#effects.push({ kind: 'demote', server })
-    const tracked = this.#tracked(server.address)
-    if (tracked.review.state === 'leaving' || !this.#topology.isWatched(server.address)) return
-    const candidates = this.#topology
-      .alternatives(server.datacenter)
-      .filter((each) => !each.failed && !this.#wasSuspect(now, each) && this.#topology.isSteady(each.address))
-    if (candidates.length === 0) return
-    tracked.review = { state: 'leaving' }
-    this.#effects.push({ kind: 'search', server, reason: 'slow', candidates })
-  }
-
-  #mayReview(now: Instant, { review }: Tracked): boolean {
-    return review.state === 'resting' && now >= review.until
-  }
-
-  #review(now: Instant, server: ServerInfo): void {
-    const tracked = this.#tracked(server.address)
-    if (!this.#mayReview(now, tracked)) return
-    tracked.review = { state: 'judging', server }
-    this.#probe(now, server.address, 0)
-  }
-
-  /**
-   * A server that does not respond is left even if its streams are alive, since nothing tells whether they are current.
-   */
-  #judge(now: Instant, tracked: Tracked, server: ServerInfo): void {
-    const reason = tracked.verdict
-    if (reason === 'healthy') {
-      tracked.review = { state: 'resting', until: now + REVIEW_INTERVAL_MS }
-      return
-    }
-    const others = this.#topology
-      .alternatives(server.datacenter)
-      .filter((each) => each.address !== server.address && !each.failed)
-    const steady = others.filter((each) => !this.#wasSuspect(now, each))
-    // A leader that keeps falling silent makes its followers lag, and is no better than they are.
-    const lastResort = reason === 'lag' ? [] : others.filter((each) => this.#wasSuspect(now, each))
-    tracked.review = { state: 'leaving' }
-    this.#effects.push({ kind: 'search', server, reason, candidates: [...steady, ...lastResort] })
-  }
-
-  #wasSuspect(now: Instant, { address }: ServerInfo): boolean {
-    return now - this.#tracked(address).suspectAt < SUSPECT_AGAIN_MS
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The part of health.ts for blocking reads that rely on a leader. They fail `quorumLossMs` after the last evidence of a
- * leader with a quorum. A server does the same (agent/dispatch/servers/hold.ts), but the agent may not hear from it.
+ * leader with a quorum. A server does the same (agent/dispatch/servers/call.ts), but the agent may not hear from it.
  * Both count from the same evidence, so the times of several hops do not add up. The polls usually renew the evidence,
  * so further probes are sent only when it is overdue.
  */

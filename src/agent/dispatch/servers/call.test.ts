@@ -10,7 +10,7 @@ import { withScheduler } from '../../../host/scheduler.ts'
 import { ConnectionLost, makePool } from '../../network/rpc/pool.ts'
 import { type ClientDispatchDeps, clientDispatch } from './client.ts'
 import { type LeaderCallsDeps, makeLeaderCalls } from './leader-calls.ts'
-import { PLAIN_ROUTING } from './router.testing.ts'
+import { monitorOf, PLAIN_ROUTING } from './router.testing.ts'
 
 const ATTEMPTS_MAX = 20
 const config = { datacenter: 'dc1', rpcHoldTimeout: 7_000, rpcClientTimeout: 60_000, maxQueryTime: 600e9 }
@@ -43,7 +43,8 @@ function setUp(failure: (address: string, attempt: number) => Error | undefined)
     },
   }
   const servers = ['a', 'b', 'c'].map((name) => ({ name, address: name, failed: false }))
-  const router = { ...PLAIN_ROUTING, responsive: () => servers, failed: () => servers.push(servers.shift()!) }
+  const monitor = monitorOf([], host, pool.call as never, () => servers.push(servers.shift()!))
+  const router = { ...PLAIN_ROUTING, responsive: () => servers, monitor }
   const { ungated: caller } = clientDispatch({
     config,
     host,

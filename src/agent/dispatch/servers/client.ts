@@ -43,7 +43,7 @@ export interface ClientDispatchDeps {
   config: ClientTimeouts & Pick<RuntimeConfig, 'datacenter' | 'rpcClientTimeout'>
   onReload: OnReload
   host: Pick<Host, 'now' | 'wake' | 'dial' | 'metrics' | 'random'>
-  pool: Pick<Pool, 'call' | 'link'>
+  pool: Pick<Pool, 'call'>
   /** Takes the place of the pool for the reads that callers can share (rpc/shared-reads.ts). */
   sharedReads: Pick<Pool, 'call'>
   router: Router
@@ -89,7 +89,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
   const { config, host, pool, sharedReads, router, limit, log } = deps
   const reportExceeded = rateReporter({ now: () => host.now(), metrics: host.metrics, log })
   const { datacenter } = config
-  const leaderRoute = new LeaderRoute({ host, datacenter, pool, router })
+  const leaderRoute = new LeaderRoute({ host, datacenter, pool, monitor: router.monitor })
   const quorumAt = () => router.monitor.evidence(datacenter).quorumAt
   const ungated: Entrance = { hop: 'server', host, config, quorumAt, renewals: pool }
   const noServersThrottle = new LogThrottle()
@@ -131,7 +131,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         // 4. The server is the router's first, or for the first attempt of a busy agent the leader.
         const servers = router.responsive(datacenter)
         const leader = call.attempts === 0 ? leaderRoute.serverFor(method, options, servers) : undefined
-        const server = leader && !router.needsProbe(leader) ? leader : (servers[call.lacking] ?? servers[0])
+        const isDirect = leader !== undefined && !router.needsProbe(leader)
+        const server = isDirect ? leader : (servers[call.lacking] ?? servers[0])
         if (server === undefined) throw noServers()
 
         // 5. The call is refused if it uses a feature that a server lacks, or exceeds the agent's rate limit.
@@ -142,7 +143,7 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
         call.beginAttempt()
         call.servers = servers
         call.timeoutMs = timeoutMsOf(call.args as QueryOptions)
-        call.neededProbe = router.needsProbe(server)
+        call.neededProbe = !isDirect && router.needsProbe(server)
         try {
           // 6. A server that gossip has marked as failed must respond to a probe, so no write goes to a frozen process.
           if (call.neededProbe) await router.requireResponse(server)
@@ -197,8 +198,8 @@ export function clientDispatch(deps: ClientDispatchDeps): ClientDispatch {
     call.failedServer = server
     if (failure === 'unknown-method' && traitsOf(call.method).actsForAll) call.lacking++
     else if (!stopped && !(error instanceof Evicted)) report(call.method, server, error, isRetryable)
-    if (isLost || isRetryable || isServerOverloaded(error)) router.failed(server)
-    if (isLost || isRetryable) leaderRoute.failed(server, error as Error)
+    if (isLost || isRetryable) router.monitor.onCallFailed(server, error)
+    else if (isServerOverloaded(error)) router.failed(server)
     // Gossip has marked all servers as failed. Each was tried once in case gossip is behind; do not wait for them. One
     // that has returned during this attempt is waited for like any other.
     const wasLastResort = call.neededProbe && call.attempts >= call.servers.length

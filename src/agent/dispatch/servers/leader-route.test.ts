@@ -3,10 +3,12 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
+import { SHUN_MS } from '../../../core/servers/server-record.ts'
 import { SilentConnection } from '../../../host/net/watchdog.ts'
 import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
 import type { Method } from '../../../model/rpc.ts'
-import { AVOID_MS, BUSY_CALLS, LeaderRoute, ROUTE_MS, WINDOW_MS } from './leader-route.ts'
+import { BUSY_CALLS, LeaderRoute, ROUTE_MS, WINDOW_MS } from './leader-route.ts'
+import { monitorOf } from './router.testing.ts'
 
 const serverAt = (name: string): ServerInfo => ({
   name,
@@ -25,12 +27,9 @@ function setUp() {
     world.lookups += 1
     return world.leaders[address] ?? Promise.reject(new Error('unreachable'))
   }
-  const route = new LeaderRoute({
-    host: { now: () => world.now },
-    datacenter: 'dc1',
-    pool: { call: call as never, link: () => undefined },
-    router: { responsive: () => servers },
-  })
+  const host = { now: () => world.now }
+  const monitor = monitorOf(servers, host, call as never)
+  const route = new LeaderRoute({ host, datacenter: 'dc1', pool: { call: call as never }, monitor })
   const target = (method: Method = 'KVS.Get', args: QueryOptions & ToDatacenter = {}) =>
     route.serverFor(method, { Datacenter: 'dc1', ...args }, servers)?.name
   /** @returns the target of the last call of a window */
@@ -40,7 +39,7 @@ function setUp() {
     await setImmediate()
     return target()
   }
-  return { servers, world, route, target, window }
+  return { servers, world, route, monitor, target, window }
 }
 
 test('only a busy agent looks the leader up, and its route expires', async () => {
@@ -83,7 +82,7 @@ test('stale, blocking and remote calls keep their server', async () => {
 })
 
 test('the route follows an election, and avoids a leader that is unconfirmed, unreachable or failed', async () => {
-  const { servers, world, route, window, target } = setUp()
+  const { servers, world, monitor, window, target } = setUp()
   const after = (leaders: Record<string, string>) => {
     world.leaders = leaders
     return window(2 * BUSY_CALLS)
@@ -94,7 +93,7 @@ test('the route follows an election, and avoids a leader that is unconfirmed, un
   assert.equal(await after({ a: 'c' }), undefined)
   assert.equal(await after({ a: '' }), undefined)
   assert.equal(await after({ a: 'c', c: 'c' }), 'c')
-  route.failed(servers[2]!)
+  monitor.onCallFailed(servers[2]!, new Error('lost'))
   assert.equal(target(), undefined)
   assert.equal(await after({ a: 'c', c: 'c' }), 'c')
   servers[2]!.failed = true
@@ -102,11 +101,11 @@ test('the route follows an election, and avoids a leader that is unconfirmed, un
 })
 
 test('a leader whose connection has gone silent is not called directly for a while, although it answers lookups', async () => {
-  const { servers, world, route, window } = setUp()
+  const { servers, world, monitor, window } = setUp()
   assert.equal(await window(2 * BUSY_CALLS), 'b')
-  route.failed(servers[1]!, new Error('lost', { cause: new SilentConnection() }))
+  monitor.onCallFailed(servers[1]!, new Error('lost', { cause: new SilentConnection() }))
   assert.equal(await window(2 * BUSY_CALLS), undefined)
-  world.now += AVOID_MS
+  world.now += SHUN_MS
   assert.equal(await window(2 * BUSY_CALLS), 'b')
 })
 

@@ -3,17 +3,18 @@
  * decoding and encoding of each. The route is only a hint: a server that no longer leads forwards the call as usual.
  * Other agents stay with their one server, so that a large datacenter does not connect to the leader as a whole,
  * except to list the whole catalog: forwarding that costs a follower more than the leader spends on it.
+ *
+ * This file says when the leader is looked up. The result goes into the servers' records (core/servers/health.ts).
  */
 
 import type { Instant, Millis } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import type { Host } from '../../../host/host.ts'
-import { SilentConnection } from '../../../host/net/watchdog.ts'
 import { traitsOf } from '../../../model/method-traits.ts'
 import type { QueryOptions, ToDatacenter } from '../../../model/query.ts'
 import type { Method } from '../../../model/rpc.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
-import type { Router } from './router.ts'
+import type { ServerMonitor } from './server-monitor.ts'
 
 /**
  * An agent is busy if it makes this many calls for the leader within one window. It then looks the leader up. At five
@@ -25,26 +26,21 @@ const LOOKUP_INTERVAL_MS: Millis = 1_000
 /** A route expires unless it is looked up again, or a busy agent uses it. */
 export const ROUTE_MS: Millis = 3_000
 const LOOKUP_TIMEOUT_MS: Millis = 1_000
-/** If only large packets vanish on the way to the leader, each lookup succeeds and the next large write fails. */
-export const AVOID_MS: Millis = 600_000
 
 export interface LeaderRouteDeps {
   host: Pick<Host, 'now'>
   datacenter: string
-  pool: Pick<Pool, 'call' | 'link'>
-  router: Pick<Router, 'responsive'>
+  pool: Pick<Pool, 'call'>
+  monitor: Pick<ServerMonitor, 'responsive' | 'decide' | 'leads' | 'send'>
 }
 
 export class LeaderRoute {
   readonly #deps: LeaderRouteDeps
-  #address: string | undefined
   #expiresAt: Instant = 0
   #windowEnd: Instant = 0
   #calls = 0
   /** When the agent last became or stayed busy. */
   #busyAt: Instant = Number.NEGATIVE_INFINITY
-  /** The leader whose connection last went silent. */
-  #avoided: { address: string; until: Instant } | undefined
   #lookup: Promise<void> | undefined
 
   constructor(deps: LeaderRouteDeps) {
@@ -54,8 +50,8 @@ export class LeaderRoute {
   /** @returns the lookup for which the call should wait, if any */
   prepare(method: Method, args: QueryOptions & ToDatacenter): Promise<void> | undefined {
     if (traitsOf(method).direct !== 'always') return undefined
-    const { host, router, datacenter } = this.#deps
-    const servers = router.responsive(datacenter)
+    const { host, monitor, datacenter } = this.#deps
+    const servers = monitor.responsive(datacenter)
     return this.#mayRoute(method, args, servers) && host.now() >= this.#expiresAt
       ? this.#sharedLookup(servers)
       : undefined
@@ -77,21 +73,14 @@ export class LeaderRoute {
     }
     if (now >= this.#expiresAt) return undefined
     if (now < this.#busyAt + WINDOW_MS) this.#expiresAt = now + ROUTE_MS
-    const leader = aliveAt(this.#address, servers)
-    return leader !== undefined && this.#deps.pool.link(leader.address)?.isSuspect ? undefined : leader
+    const { monitor } = this.#deps
+    return servers.find((server) => monitor.leads(server.address) && monitor.decide('leaderCalls', server) === 'direct')
   }
 
   /** Whether this server led at the last lookup, or is the only one. */
   leads(address: string): boolean {
-    const { router, datacenter } = this.#deps
-    return router.responsive(datacenter).length === 1 || address === this.#address
-  }
-
-  /** Reports a failed call. */
-  failed({ address }: ServerInfo, error?: Error): void {
-    if (address !== this.#address) return
-    this.#address = undefined
-    if (error?.cause instanceof SilentConnection) this.#avoided = { address, until: this.#deps.host.now() + AVOID_MS }
+    const { monitor, datacenter } = this.#deps
+    return monitor.responsive(datacenter).length === 1 || monitor.leads(address)
   }
 
   #beginWindow(now: Instant): void {
@@ -112,15 +101,18 @@ export class LeaderRoute {
 
   /** The leader must confirm the address itself, which also shows that this agent can reach it. */
   async #lookUp(servers: readonly ServerInfo[]): Promise<void> {
-    const { host, pool } = this.#deps
+    const { host, pool, monitor } = this.#deps
     const leaderOf = (address: string) => pool.call(address, 'Status.Leader', {}, { timeoutMs: LOOKUP_TIMEOUT_MS })
     try {
-      const address = aliveAt(await leaderOf(servers[0]!.address), servers)?.address
-      const isAvoided = address === this.#avoided?.address && host.now() < (this.#avoided?.until ?? 0)
-      this.#address = address !== undefined && !isAvoided && (await leaderOf(address)) === address ? address : undefined
+      const named = await leaderOf(servers[0]!.address)
+      const isAsked = servers.some(
+        (each) => each.address === named && monitor.decide('namedLeader', each) === 'confirm',
+      )
+      const isConfirmed = isAsked && (await leaderOf(named)) === named
+      monitor.send({ kind: 'leader-found', address: isConfirmed ? named : undefined })
       this.#expiresAt = host.now() + ROUTE_MS
     } catch {
-      this.#address = undefined
+      monitor.send({ kind: 'leader-found', address: undefined })
     }
   }
 }
@@ -129,8 +121,4 @@ export class LeaderRoute {
 function isForLeader(method: Method, { AllowStale, MinQueryIndex }: QueryOptions): boolean {
   const { direct, server } = traitsOf(method)
   return direct !== 'never' && (server === 'leader' || (!AllowStale && !MinQueryIndex))
-}
-
-function aliveAt(address: string | undefined, servers: readonly ServerInfo[]): ServerInfo | undefined {
-  return servers.find((server) => server.address === address && !server.failed)
 }

@@ -66,7 +66,7 @@ export async function callDatacenter<M extends Method>(
         // 4. The call is sent. If its server falls silent, a read or a renewal is sent to the next one as well.
         const reply = await sendHedged(router, server, method, args as QueryOptions, (to) =>
           pool.call(to.address, method, call.args, call.context).catch((error: unknown) => {
-            if (error instanceof ConnectionLost) router.onLost(to)
+            if (error instanceof ConnectionLost) router.monitor.send({ kind: 'lost', address: to.address })
             throw error
           }),
         )
@@ -130,7 +130,7 @@ function blame<M extends Method>(
   const hasBroken = isLost && error.sent
   call.wasSent ||= failure !== 'unsent'
   if (isLost || isRetryable) {
-    deps.router.failed(server)
+    deps.router.monitor.onCallFailed(server, error)
     deps.onFailure?.(server, error)
   }
   if (hasBroken) avoidedUntil.set(server.address, deps.host.now() + SILENCE_MS)

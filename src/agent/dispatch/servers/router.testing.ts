@@ -8,25 +8,32 @@ import { ServerContact } from './contact.ts'
 import type { Router } from './router.ts'
 import { ServerMonitor } from './server-monitor.ts'
 
-/** A router to one server. Its monitor never polls, so it sends only the probes that its callers ask for. */
+/** A monitor that never polls, so it sends only the probes that its callers ask for. */
+export function monitorOf(
+  servers: readonly ServerInfo[],
+  host: Pick<Host, 'now'>,
+  call: Pool['call'],
+  failed: (server: ServerInfo) => void = () => {},
+): ServerMonitor {
+  return new ServerMonitor({
+    host: { now: () => host.now(), wake: () => () => {}, soon() {} },
+    pool: { call, link: () => undefined, watchedAt: () => undefined, evict() {} },
+    datacenter: 'dc1',
+    all: () => servers,
+    of: () => servers,
+    holdsCalls: () => false,
+    failed,
+    holdMs: 7_000,
+    log: silentLog,
+  })
+}
+
 export function routerTo(
   server: ServerInfo,
   host: Pick<Host, 'now'>,
   call: Pool['call'],
 ): Pick<Router, 'of' | 'monitor' | 'contact'> {
-  const of = () => [server]
-  const monitor = new ServerMonitor({
-    host: { now: () => host.now(), wake: () => () => {}, soon() {} },
-    pool: { call, link: () => undefined, watchedAt: () => undefined, evict() {} },
-    all: of,
-    of,
-    alternatives: of,
-    responsive: of,
-    failed() {},
-    holdMs: 7_000,
-    log: silentLog,
-  })
-  return { of, monitor, contact: PLAIN_ROUTING.contact }
+  return { of: () => [server], monitor: monitorOf([server], host, call), contact: PLAIN_ROUTING.contact }
 }
 
 /** No hedging, no deadline, and no evidence of a leader. */
@@ -39,8 +46,5 @@ export const PLAIN_ROUTING: Omit<Router, 'of' | 'responsive' | 'failed' | 'datac
   hedgeTargets: () => [],
   guardRead: () => undefined,
   onReply() {},
-  onLost() {},
-  monitor: {
-    evidence: () => ({ quorumAt: Number.NEGATIVE_INFINITY }),
-  } as unknown as ServerMonitor,
+  monitor: monitorOf([], { now: () => 0 }, () => Promise.reject(new Error('no server'))),
 }

@@ -1,7 +1,8 @@
 /**
  * The one place that chooses a server, for calls, views and subscriptions. It keeps the server list
- * (core/gossip/servers.ts) in sync with a gossip pool, and passes over a server while it is silent (hedging.ts). One
- * that fails, falls silent repeatedly, is cut off or lags goes to the back of the list (core/servers/health.ts).
+ * (core/gossip/servers.ts) in sync with a gossip pool, and passes what gossip and the connections report to the monitor
+ * of each server's health, and to that of the agent's contact with all of them. core/servers/server-rules.ts says which
+ * servers are passed over, demoted or left.
  *
  * It drops the connections to a server that gossip marks as failed. That leaves the outcome of writes in flight
  * unknown, so a server that can still respond keeps its connection.
@@ -28,15 +29,11 @@ import type { CallContext } from '../../../model/rpc.ts'
 import type { PoolName } from '../../network/gossip/pool.ts'
 import type { Pools } from '../../network/gossip/pools.ts'
 import { ConnectionLost, type Pool } from '../../network/rpc/pool.ts'
-import { avoidedServers } from './avoided-servers.ts'
 import type { QuorumGuard } from './call.ts'
 import { type LocalServers, ServerContact } from './contact.ts'
 import { isWaitingRead } from './hold.ts'
 import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
-import { UnreachableServers } from './unreachable-servers.ts'
 
-/** Minimum time from one probe to another that a watch asks for. */
-const REFRESH_INTERVAL_MS: Millis = 250
 /** How long a call waits for the probe of a server that gossip has marked as failed. */
 const FAILED_PROBE_MS: Millis = 1_000
 
@@ -63,8 +60,6 @@ export interface Router extends Pick<Servers, 'of' | 'failed' | 'datacenters'> {
    */
   guardRead(datacenter: string, args: QueryOptions & ToDatacenter, context: CallContext): QuorumGuard | undefined
   onReply(server: ServerInfo, reply: unknown): void
-  /** A call to another datacenter could not reach the server. */
-  onLost(server: ServerInfo): void
   stop(): void
 }
 
@@ -115,10 +110,10 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
   })
   followServers({ pools, pool, datacenter }, addressed)
 
-  const unreachable = new UnreachableServers(host, pool)
+  const isUnreachable = (server: ServerInfo) => monitor.decide('reach', server) === 'unreachable'
 
   function of(wanted: string): readonly ServerInfo[] {
-    const known = area === 'wan' ? withoutStrays(servers.of(wanted), unreachable.has) : servers.of(wanted)
+    const known = area === 'wan' ? withoutStrays(servers.of(wanted), isUnreachable) : servers.of(wanted)
     // A server whose refutations cannot arrive may only seem to have failed.
     const isDoubtful = gateways !== undefined && known.at(-1)?.failed === true && gateways.isOneWay(wanted)
     return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
@@ -131,24 +126,20 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
 
   // Within its datacenter, a server calls only the leader.
   const chosen = () => servers.datacenters().flatMap((each) => (area === 'wan' && each === datacenter ? [] : of(each)))
-  // No call or watch moves to another server while calls are held.
-  const alternatives = (wanted: string) => (holdsCalls() ? [] : of(wanted))
-  const monitor = new ServerMonitor({ host, pool, all: chosen, of, alternatives, responsive, failed, holdMs, log })
-  pool.onOldWatch((address) => {
-    monitor.send({ kind: 'probe', address, toleratedMs: REFRESH_INTERVAL_MS })
-    // The watch of a lock may not have the time until the next poll.
-    const server = chosen().find((each) => each.address === address)
-    if (server !== undefined && monitor.statusOf(server)?.degraded === 'link') monitor.send({ kind: 'review', server })
+  const monitor: ServerMonitor = new ServerMonitor({
+    host,
+    pool,
+    datacenter,
+    all: chosen,
+    of,
+    holdsCalls,
+    failed,
+    holdMs,
+    log,
   })
-  const isSuspect = ({ address }: ServerInfo) => pool.link(address)?.isSuspect === true
-  const isAvoided = avoidedServers({ pool, monitor, local: () => of(datacenter) })
-
-  function responsive(wanted: string): readonly ServerInfo[] {
-    const known = of(wanted)
-    // A hedged read goes further down the list, and no event would move it on from a server that is already suspect.
-    // While calls are held, any suspicion dates from the partition.
-    return known.length < 2 || !known.some(isAvoided) || holdsCalls() ? known : byAvailability(known, isAvoided)
-  }
+  const responsive = monitor.responsive.bind(monitor)
+  pool.onOldWatch((address) => monitor.send({ kind: 'old-watch', address }))
+  pool.onQueued((address, hasCalls) => monitor.actionForDial(address, hasCalls))
 
   const silenceListeners = new InFlightSet<SilenceListener>()
   pool.onSuspect((address, stage) => {
@@ -161,11 +152,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     monitor.send({ kind: 'suspect', server })
     for (const listener of silenceListeners) listener(address, stage)
     contact.onSilence()
-    // Two servers rarely fail at once, but a firewall forgets all connections. Loss also stalls several, and dials
-    // above all.
-    const silent = of(server.datacenter).filter((each) => isSuspect(each) && pool.link(each.address)!.isOpen)
-    if (silent.length > 1 && silent.every((each) => pool.link(each.address)?.slowness === 1))
-      for (const each of silent) pool.redial(each.address)
+    for (const each of monitor.forgotten(server.datacenter)) pool.redial(each.address)
   })
 
   return {
@@ -194,7 +181,6 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       contact.onResponse()
       monitor.onReply(server, reply as Partial<QueryMeta>)
     },
-    onLost: unreachable.onLost,
     stop() {
       contact.stop()
       driven.stop()
@@ -239,11 +225,4 @@ function followServers(
       else pool.repeatDial(server.address)
     })
   }
-}
-
-/** A server that is restarting is left out if another one can be called. */
-function byAvailability(servers: readonly ServerInfo[], isAvoided: (server: ServerInfo) => boolean): ServerInfo[] {
-  const rank = (server: ServerInfo) => (server.failed ? 2 : Number(isAvoided(server)))
-  const hasOther = servers.some((server) => rank(server) === 0)
-  return servers.filter((server) => !(server.restarting && hasOther)).sort((a, b) => rank(a) - rank(b))
 }

@@ -1,5 +1,6 @@
 /**
- * Drives core/servers/health.ts: sends its probes, and moves calls and streams away from the servers that it rejects.
+ * Drives core/servers/health.ts: passes it the evidence, sends its probes, and moves calls and streams away from the
+ * servers that it rejects.
  */
 import type { TokenBucket } from '../../../base/limits/token-bucket.ts'
 import type { Log } from '../../../base/logging/log.ts'
@@ -8,10 +9,11 @@ import { type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
 import { type HealthEffect, type HealthInput, ServerHealth, type Topology } from '../../../core/servers/health.ts'
 import { type Evidence, evidenceFor, type WaitingRead } from '../../../core/servers/quorum-wait.ts'
+import type { DialAction, Outcome, Question } from '../../../core/servers/server-rules.ts'
 import { drive } from '../../../host/drive.ts'
 import type { Host } from '../../../host/host.ts'
 import { SILENCE_MS_MAX } from '../../../host/net/paths.ts'
-import { IDLE_PROBE_MS } from '../../../host/net/watchdog.ts'
+import { IDLE_PROBE_MS, SilentConnection } from '../../../host/net/watchdog.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import { refusedStatus, type ServerStatus, serverStatus } from '../../../model/cluster/server-status.ts'
 import type { QueryMeta } from '../../../model/query.ts'
@@ -24,11 +26,9 @@ import { QUORUM_LOSS_MS, quorumLost } from './hold.ts'
 /** A reply that is older than this has its server reviewed before the next poll. */
 const OLD_REPLY_MS: Millis = 2_000
 
-export interface ServerMonitorDeps extends Pick<Topology, 'all' | 'alternatives' | 'responsive'> {
+export interface ServerMonitorDeps extends Pick<Topology, 'datacenter' | 'all' | 'of' | 'holdsCalls'> {
   host: Pick<Host, 'now' | 'wake' | 'soon'>
   pool: Pick<Pool, 'call' | 'link' | 'watchedAt' | 'evict'>
-  /** In the order of preference. */
-  of(datacenter: string): readonly ServerInfo[]
   /** Moves a server to the back of its list. */
   failed(server: ServerInfo): void
   /** The RPC hold timeout. */
@@ -52,13 +52,12 @@ export class ServerMonitor {
   readonly #results = new Map<string, PromiseWithResolvers<ProbeResult>>()
 
   constructor(deps: ServerMonitorDeps) {
-    const { host, pool, all, alternatives, responsive, holdMs } = deps
-    const isWatched = (address: string) => this.isWatched(address)
-    const isSteady = (address: string) => pool.link(address)?.slowness === 1
+    const { host, pool, datacenter, all, of, holdsCalls, holdMs } = deps
+    const topology = { datacenter, all, of, holdsCalls, link: pool.link, isWatched: this.#isWatched.bind(this) }
     const times = { pollMs: IDLE_PROBE_MS, quorumLossMs: QUORUM_LOSS_MS, holdMs }
     this.#deps = deps
     this.#connections = [pool]
-    this.#core = new ServerHealth(host.now(), { all, alternatives, responsive, isWatched, isSteady }, times)
+    this.#core = new ServerHealth(host.now(), topology, times)
     const driven = drive<HealthInput, HealthEffect>(this.#core, host, (effect) => this.#perform(effect))
     this.send = driven.sendNow
     this.stop = driven.stop
@@ -71,7 +70,29 @@ export class ServerMonitor {
 
   /** The last status that the server has reported. */
   statusOf({ address }: ServerInfo): ServerStatus | undefined {
-    return this.#core.statusOf(address)
+    return this.#core.recordOf(address)?.status
+  }
+
+  /** Looks a server up in core/servers/server-rules.ts. */
+  decide<Q extends Question>(question: Q, server: ServerInfo): Outcome<Q> {
+    return this.#core.decide(this.#deps.host.now(), question, server)
+  }
+
+  responsive(datacenter: string): readonly ServerInfo[] {
+    return this.#core.responsive(this.#deps.host.now(), datacenter)
+  }
+
+  actionForDial(address: string, hasCalls: boolean): DialAction {
+    return this.#core.actionForDial(this.#deps.host.now(), address, hasCalls)
+  }
+
+  forgotten(datacenter: string): ServerInfo[] {
+    return this.#core.forgotten(this.#deps.host.now(), datacenter)
+  }
+
+  /** Whether the server led at the last lookup, and has failed no call since. */
+  leads(address: string): boolean {
+    return this.#core.recordOf(address)?.leads === true
   }
 
   evidence(datacenter: string): Evidence {
@@ -81,7 +102,7 @@ export class ServerMonitor {
   /** False if a server that has blocking queries or streams has reported that it knows no leader. */
   knowsLeader(datacenter: string): boolean {
     const lacksLeader = (server: ServerInfo) => this.statusOf(server)?.knownLeader === false
-    return !this.#deps.of(datacenter).some((server) => lacksLeader(server) && this.isWatched(server.address))
+    return !this.#deps.of(datacenter).some((server) => lacksLeader(server) && this.#isWatched(server.address))
   }
 
   /** Resolves with the result of the probe in flight, or else of a new one. */
@@ -130,15 +151,20 @@ export class ServerMonitor {
     const known = this.statusOf(server)
     const isRecent = known !== undefined && this.#deps.host.now() - known.sentAt <= IDLE_PROBE_MS
     const { status } = isRecent ? { status: known } : await this.probe(server.address)
-    if (status?.degraded) this.send({ kind: 'review', server })
+    if (status !== undefined) this.send({ kind: 'new-stream', server })
   }
 
   onReply(server: ServerInfo, reply: Partial<QueryMeta> | null): void {
     if ((reply?.LastContact ?? 0) > OLD_REPLY_MS * NANOS_PER_MS) this.send({ kind: 'review', server })
   }
 
-  /** Whether a blocking query or stream waits for the server. */
-  isWatched(address: string): boolean {
+  /** The server has lost a call, or could not serve it. */
+  onCallFailed(server: ServerInfo, error: unknown): void {
+    const wasSilent = error instanceof Error && error.cause instanceof SilentConnection
+    this.send({ kind: 'call-failed', server, wasSilent })
+  }
+
+  #isWatched(address: string): boolean {
     return this.#connections.some((each) => each.watchedAt(address) !== undefined)
   }
 
@@ -163,7 +189,7 @@ export class ServerMonitor {
     // An older server speaks only for its state, which holds for a stream only if its connection still delivers. Any
     // other idle connection is soon due for its watchdog's ping, and the server wakes up once for both if they arrive
     // together.
-    const silentMs = this.#core.statusOf(address)?.reportsWatches ? IDLE_PROBE_MS / 2 : 0
+    const silentMs = this.#core.recordOf(address)?.status?.reportsWatches ? IDLE_PROBE_MS / 2 : 0
     for (const connections of this.#connections) connections.ping?.(address, silentMs)
     try {
       const stats = await pool.call(address, 'Status.RaftStats', {}, options)
@@ -187,12 +213,19 @@ export class ServerMonitor {
   async #search({ server, reason, candidates }: Extract<HealthEffect, { kind: 'search' }>): Promise<void> {
     const { host, of, failed, log } = this.#deps
     const others = of(server.datacenter).filter((each) => each.address !== server.address)
-    const isBetter = ({ address }: ServerInfo) => this.probe(address).then(() => this.#core.isBetter(address, reason))
+    const isBetter = (candidate: ServerInfo) =>
+      this.probe(candidate.address).then(
+        () => this.#core.decide(host.now(), 'comparison', candidate, { leaving: reason }) === 'better',
+      )
     const call = (target: number) => isBetter(candidates[target]!)
     const replies = await callTargets(host, { count: candidates.length, call, isFinal: Boolean })
     const better = candidates[replies.indexOf(true)]
     if (better !== undefined) {
-      log.warn('switching to another server', { from: server.name, to: better.name, reason })
+      log.warn('switching to another server', {
+        from: server.name,
+        to: better.name,
+        reason: reason === 'silence' ? 'slow' : reason,
+      })
       for (const each of [...others.slice(0, others.indexOf(better)), server]) failed(each)
       for (const connections of this.#connections) connections.evict(server.address)
     }

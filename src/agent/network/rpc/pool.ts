@@ -6,6 +6,8 @@
 
 import { InFlightSet } from '../../../base/data/in-flight.ts'
 import type { Instant, Millis } from '../../../base/text/units.ts'
+import type { Link } from '../../../core/servers/server-record.ts'
+import type { DialAction } from '../../../core/servers/server-rules.ts'
 import type { Address, Cancel, Conn, Host } from '../../../host/host.ts'
 import { Abandoned } from '../../../host/net/abandoned.ts'
 import { dialErrorMessage } from '../../../host/net/dial-error.ts'
@@ -76,19 +78,9 @@ export interface ServerConnections {
   evict(address: string): void
 }
 
-export interface Link {
+export interface PoolLink extends Link {
   heardAt: Instant
-  /** False during the dial. */
-  isOpen: boolean
-  /** The dial waits for its handshake, and the server is not overdue with its notices. */
-  isQueued: boolean
-  isSuspect: boolean
-  /** See `PathTiming.slowness`. */
-  slowness: number
 }
-
-/** `ignore`: the notice does not end the silence, so the calls turn to another server. */
-export type QueuedDial = 'wait' | 'ignore' | 'give-up'
 
 type SuspectListener = (address: string, stage: 'stalled' | 'suspect') => void
 
@@ -113,7 +105,7 @@ export interface Pool extends ServerConnections {
    */
   repeatDial(address: string): void
   /** The state of the connection to a server; undefined if there is none. */
-  link(address: string): Link | undefined
+  link(address: string): PoolLink | undefined
   /** Whether the server is suspect, or has not been heard since a connection to it timed out. */
   isSilent(address: string): boolean
   /**
@@ -124,7 +116,7 @@ export interface Pool extends ServerConnections {
   /** Reports a server on which a blocking query waits whose caller needs a more recent age. */
   onOldWatch(listener: (address: string) => void): void
   /** Sets what a dial does at each notice that its handshake waits. By default it waits. */
-  onQueued(decide: (address: string, hasCalls: boolean) => QueuedDial): void
+  onQueued(decide: (address: string, hasCalls: boolean) => DialAction): void
   stop(): void
 }
 
@@ -450,7 +442,7 @@ class Connection implements StreamOwner, Watched {
     return this.#blockingCalls > 0 ? this.#watchdog.heardAt : undefined
   }
 
-  link(): Link {
+  link(): PoolLink {
     const { heardAt, isSuspect } = this.#watchdog
     const isOpen = this.mux !== undefined
     const isQueued = this.wasQueued && !isOpen && !isSuspect
