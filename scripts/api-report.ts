@@ -73,8 +73,8 @@ function extractReport(folder: string): string {
   })
   if (!succeeded) throw new Error('API Extractor failed')
   const report = readFileSync(join(folder, 'report.api.md'), 'utf8')
-  // Adding or removing a doc comment is not an API change. Of the extractor's annotations, keep only `@deprecated`.
-  return HEADER + report.slice(report.indexOf('```ts')).replace(/^ *\/\/ (?!.*@deprecated).*\n| \(undocumented\)/gm, '')
+  // Adding or removing a doc comment is not an API change.
+  return HEADER + report.slice(report.indexOf('```ts')).replace(/^ *\/\/ .*\n| \(undocumented\)/gm, '')
 }
 
 const { accept } = parseArgs({ options: { accept: { type: 'boolean' } } }).values

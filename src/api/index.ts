@@ -71,7 +71,6 @@ export type { HeldSession } from './coordination/held-session.ts'
 export type { Leader } from './coordination/leader.ts'
 export type { Held, LockOptions } from './coordination/lock.ts'
 export { LockConflict } from './coordination/lock-format.ts'
-export type * from './deprecated.ts'
 export type { Acl, AclFilter, AclWriteOptions } from './endpoints/acl.ts'
 export type * from './endpoints/acl-types.ts'
 export type {

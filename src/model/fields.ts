@@ -62,8 +62,6 @@ export interface FieldOptions<T> {
    * An optional property: when empty, it is absent from the object and from msgpack. For fields added after Consul 1.8.
    */
   readonly sparse?: boolean
-  /** In a JSON body, an empty value of any type leaves it unset; see `onceUnknown`. */
-  readonly acceptsAnyZero?: boolean
   /** The version after 1.16 that added this field to a config entry; see `since`. */
   readonly since?: Version
   /** Like `sparse` in msgpack, but the property is always present. */
@@ -123,8 +121,6 @@ export const sparse = <F extends Field>(field: F): F & Sparse => ({ ...field, sp
  * those of 1.16. A write that sets it needs every server's support (model/config-entries/later-uses.ts).
  */
 export const since = <F extends Field>(version: Version, field: F): F & Sparse => sparse({ ...field, since: version })
-/** A sparse field that an earlier release did not know. It accepts the empty values that any unknown field may have. */
-export const onceUnknown = <F extends Field>(field: F): F & Sparse => sparse({ ...field, acceptsAnyZero: true })
 export const skipWire = <F extends Field>(field: F): F => ({ ...field, skipWire: true })
 export const skipJson = <F extends Field>(field: F): F => ({ ...field, skipJson: true })
 export const skipFilter = <F extends Field>(field: F): F => ({ ...field, skipFilter: true })

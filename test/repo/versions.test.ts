@@ -31,14 +31,6 @@ test('the tests go back to the previous version', () => {
   assert.equal(RELEASES[1]?.commit, PREVIOUS_RELEASE.slice(0, 7))
 })
 
-test('each release has a sample program', () => {
-  const samples = globSync('*.ts', { cwd: `${ROOT}/test/repo/releases` })
-  const lacking = RELEASES.filter(
-    ({ version, commit }) => ![version, commit].some((name) => samples.includes(`${name}.ts`)),
-  )
-  assert.deepEqual(lacking, [])
-})
-
 test('file names, images and output in the manual have the current version', () => {
   const shown = PAGES.flatMap((page) => readPage(page).match(/(?<=proconsul[_:]|Proconsul v)\d+\.\d+\.\d+/g) ?? [])
   assert.deepEqual([...new Set(shown)], [PROCONSUL_VERSION])

@@ -171,7 +171,7 @@ const PUBLIC: Record<string, string> = {
   cloud: 'resource_id client_id hostname scada_address',
   connect: 'virtual_ip_cidr_v4 virtual_ip_cidr_v6 ca_provider',
   http_config: 'block_endpoints allow_write_http_from response_headers',
-  proconsul: `vault_credential_dirs allowed_http_hosts state_engine history.retention agentless.node_name
+  proconsul: `vault_credential_dirs allowed_http_hosts history.retention agentless.node_name
     enrollment.directory enrollment.names instance_selection.strict_tags instance_selection.prefer
     health_metrics.services health_metrics.exclude_services`,
   'proconsul.external_checks': 'allowed_networks node_meta esm_service kv_path ca_path',

@@ -58,5 +58,4 @@ export const SECTIONS: readonly Section[] = [
   { path: 'peers', page: peers },
   { path: 'routing-config', page: (rest) => (rest[0] ? routingConfig() : undefined) },
   { path: 'acls', page: acl },
-  { path: 'cluster', page: servers },
 ]

@@ -39,7 +39,7 @@ const ALL_GROUPS: readonly { text?: keyof Texts['groups']; links: readonly Link[
       { text: 'history', path: 'history', icon: History },
       { text: 'kv', path: 'kv', icon: FolderTree },
       { text: 'queries', path: 'queries', icon: Radar },
-      { text: 'servers', path: 'overview/server-status', icon: Database, also: ['cluster'] },
+      { text: 'servers', path: 'overview/server-status', icon: Database },
     ],
   },
   {

@@ -210,7 +210,6 @@ suite('config: warnings', () => {
           check: { id: 'c', args: ['x'], interval: '1s' },
           telemetry: { circonus_api_app: 'p' },
           domain: 'consul',
-          proconsul: { state_engine: 'lmdb' },
         }),
         'c/b.txt': '',
       },
@@ -220,7 +219,6 @@ suite('config: warnings', () => {
       'Proconsul has no Circonus metrics sink yet: telemetry.circonus_api_app has no effect',
       'audit.enabled is true, but no audit.sink is configured: no events will be written',
       'config key "acl_enforce_version_8" is deprecated and should be removed',
-      'proconsul.state_engine has no effect, since the state is always kept in memory: remove it',
       'skipping file c/b.txt, extension must be .hcl or .json, or config format must be set',
     ])
   })

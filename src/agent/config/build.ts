@@ -24,7 +24,7 @@ import { buildTelemetry } from './blocks/telemetry.ts'
 import { buildTls, type TlsBuildInput, tlsProblems } from './blocks/tls.ts'
 import { buildUi } from './blocks/ui.ts'
 import { idCollisions } from './definitions/collisions.ts'
-import { buildDefinitions, sidecarWarnings, toleratedErrors } from './definitions/definitions.ts'
+import { buildDefinitions, sidecarWarnings } from './definitions/definitions.ts'
 import { ConfigError } from './error.ts'
 import { SYNC_INTERVAL_MS } from './input/defaults.ts'
 import { type ConfigDisk, isConfigFile, nodeConfigDisk } from './input/files.ts'
@@ -59,8 +59,6 @@ export interface LoadedConfig {
   config: RuntimeConfig
   /** Warning messages, in the order found. */
   warnings: string[]
-  /** The warnings that are errors in Consul. Earlier releases accepted them, so an agent still starts. */
-  tolerated: string[]
   /** The configuration files and directories, and the certificate paths. */
   paths: readonly string[]
   /** Whether a file in one of those directories is read. @param target its path, with links resolved */
@@ -77,11 +75,9 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
   validateConfig({ config, settings, given, problems, certificateProblems, warnings, disk })
   pushAll(warnings, sidecarWarnings(config.services))
   pushAll(warnings, [...idCollisions(config.services).values()])
-  const tolerated = toleratedErrors(settings)
   return {
     config,
-    warnings: [...warnings, ...tolerated],
-    tolerated,
+    warnings,
     paths: [...paths, ...config.tls.paths],
     reads: (folder, target) => config.tls.paths.includes(folder) || isConfigFile(target, format),
   }

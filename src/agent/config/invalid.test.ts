@@ -246,6 +246,24 @@ suite('config: invalid configurations', () => {
       'performance.raft_multiplier cannot be 11. Must be between 1 and 10',
     ],
     [
+      'a service with a socket path and a port',
+      file({ data_dir: '/d', service: { name: 'web', socket_path: '/run/web.sock', port: 80 } }),
+      '1 error occurred:\n\t* service web cannot have both socket path /run/web.sock and address/port\n\n',
+    ],
+    [
+      'a sidecar with a socket path and an address',
+      file({
+        data_dir: '/d',
+        service: { name: 'web', connect: { sidecar_service: { socket_path: '/run/p', address: '10.0.0.1' } } },
+      }),
+      '1 error occurred:\n\t* service  cannot have both socket path /run/p and address/port\n\n',
+    ],
+    [
+      'a key that Proconsul has removed',
+      file({ proconsul: { state_engine: 'lmdb' } }),
+      'failed to parse f.json: 1 error occurred:\n\t* invalid config key proconsul.state_engine: remove it, since the state is always in memory\n\n',
+    ],
+    [
       'a misspelled key, one in the wrong place, and one of a later version',
       file({ data_dirr: 1, default_policy: 'deny', acl: { tokens: { agnt: 'x' } } }),
       `failed to parse f.json: 3 errors occurred:

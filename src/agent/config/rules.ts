@@ -202,9 +202,6 @@ const WARNINGS: readonly Rule[] = [
     'proconsul.encryption has no effect with -dev, which keeps nothing on disk',
   ({ settings }) => missingLocalityWarning(settings),
   ({ settings }) => joinedTagsWarning(settings),
-  ({ string }) =>
-    string('proconsul.state_engine') !== '' &&
-    'proconsul.state_engine has no effect, since the state is always kept in memory: remove it',
   ({ config, settings }) =>
     config.server &&
     settings.use_streaming_backend !== false &&

@@ -20,8 +20,7 @@ export interface KVOp {
   Key: string
   Value?: string | Uint8Array
   /** A number, or a bigint for values above 2^53. */
-  // biome-ignore lint/suspicious/noExplicitAny: released programs read it as a number and assign it a bigint
-  Flags?: any
+  Flags?: number | bigint
   Index?: number
   Session?: string
   /** For set, cas, lock and unlock: delete the key after this time, such as "30s". */

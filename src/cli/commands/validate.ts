@@ -49,9 +49,8 @@ Pass all the files that the agent is started with, since a setting missing from 
 }
 
 async function validate(io: Io, args: string[], quiet: boolean): Promise<number> {
-  const [{ loadConfig }, { multiErrorText }, { nodeHost }, { makeLog }] = await Promise.all([
+  const [{ loadConfig }, { nodeHost }, { makeLog }] = await Promise.all([
     import('../../agent/config/build.ts'),
-    import('../../base/go/multi-error.ts'),
     import('../../host/node.ts'),
     import('../../base/logging/log.ts'),
   ])
@@ -63,8 +62,7 @@ async function validate(io: Io, args: string[], quiet: boolean): Promise<number>
     ),
   )
   try {
-    const { warnings, tolerated } = loadConfig({ args, hostname: host.hostname(), interfaces: host.interfaces() })
-    if (tolerated.length > 0) return fail(io, `Config validation failed: ${multiErrorText(tolerated)}`)
+    const { warnings } = loadConfig({ args, hostname: host.hostname(), interfaces: host.interfaces() })
     if (quiet) return 0
     for (const warning of warnings) io.err(warning)
     io.out(VALID)

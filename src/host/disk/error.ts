@@ -27,11 +27,6 @@ export class DiskError extends Error {
     super(message, options)
     this.kind = kind
   }
-
-  /** @deprecated Use `kind`. Programs that embed an agent see this error when it fails to start. */
-  get fault(): DiskErrorKind {
-    return this.kind
-  }
 }
 
 const BY_ERRNO: Record<string, [DiskErrorKind, string]> = {

@@ -16,7 +16,6 @@ import {
   list,
   map,
   nanos,
-  onceUnknown,
   plainStruct,
   pointer,
   skipJson,
@@ -66,7 +65,7 @@ export interface AclServiceIdentity extends Infer<typeof aclServiceIdentity> {}
 export const aclNodeIdentity = plainStruct('ACLNodeIdentity', { NodeName: always(string), Datacenter: always(string) })
 export interface AclNodeIdentity extends Infer<typeof aclNodeIdentity> {}
 
-/** Consul's agents respond with `name`; its documentation, its Go client and our earlier releases have `Name`. */
+/** Consul's agents respond with `name`; its documentation and its Go client have `Name`. */
 export const aclTemplateVariables = plainStruct('ACLTemplatedPolicyVariables', { Name: alsoSpelled('name', string) })
 export interface AclTemplateVariables extends Infer<typeof aclTemplateVariables> {}
 
@@ -95,7 +94,7 @@ export const aclToken = plainStruct('ACLToken', {
   /** The bearer secret, and the key of the row. */
   SecretID: always(string),
   /** A label for people. It need not be unique. */
-  Name: onceUnknown(string),
+  Name: sparse(string),
   Description: always(string),
   ...GRANT_FIELDS,
   /** Legacy tokens only: "client" or "management". */
@@ -181,7 +180,7 @@ export const aclAuthMethod = withJsonOrder(
     Description: string,
     MaxTokenTTL: duration,
     TokenLocality: string,
-    TokenNameFormat: onceUnknown(string),
+    TokenNameFormat: sparse(string),
     Config: always(map(untyped)),
     ...RAFT_INDEX_FIELDS,
   }),

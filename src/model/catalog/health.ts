@@ -12,7 +12,6 @@ import {
   map,
   nanos,
   nonNullList,
-  onceUnknown,
   plainStruct,
   skipFilter,
   sparse,
@@ -68,7 +67,7 @@ export const healthCheckDefinition = withJsonOrder(
     ...BASE_CHECK_SETTINGS,
     ...allSparse(ADDED_CHECK_SETTINGS),
     /** With the type `session`: the check passes while a session of this name lives on its node. */
-    SessionName: onceUnknown(string),
+    SessionName: sparse(string),
   }),
   [
     'Interval',

@@ -30,7 +30,6 @@ import {
   uint64,
   untyped,
 } from './decode.ts'
-import { isZeroValue } from './unset.ts'
 import type { Json } from './values.ts'
 
 export interface FieldDecoding<F> {
@@ -85,8 +84,7 @@ export function decodingOf<F extends FieldTable>(fields: F, options: FieldDecodi
   const slots = Object.entries(fields)
     .filter(([name, field]) => !field.skipJson || name in overrides)
     .map(([name, field]) => {
-      const strict = overrides[name] ?? fieldDecoder(field)
-      const decode = field.acceptsAnyZero ? unlessZero(strict) : strict
+      const decode = overrides[name] ?? fieldDecoder(field)
       return {
         name,
         alias: options.snakeCase?.includes(name) ? hclName(name, field) : undefined,
@@ -111,10 +109,6 @@ export function decodingOf<F extends FieldTable>(fields: F, options: FieldDecodi
     return built
   }
   return { decoders, build } as unknown as Decoding<Values<F>>
-}
-
-function unlessZero<T>(decode: Decode<T>): Decode<T> {
-  return (value, at) => (isZeroValue(value) ? undefined : decode(value, at))
 }
 
 const PLAIN_SCALARS = new Set<Field['kind']>(['string', 'boolean', 'integer'])

@@ -200,7 +200,7 @@ suite('editing keys', { skip, timeout: 400_000 }, () => {
     assert.deepEqual([await stored('gone/k'), Flags, typeof ExpiresAt], ['second', FLAGS, 'string'])
   })
 
-  test("any name works, under Consul's URLs and those of earlier releases", async () => {
+  test("any name works, under Consul's URLs", async () => {
     const odd = 'odd/a b%20<i>/ü?#&😀'
     for (const key of [odd, 'odd/edit', 'odd/create', 'odd/../exact', 'edit']) await kv.consul.kv.put(key, `<b>${key}`)
     const shows = (key: string) => editor().getByText(`<b>${key}`, { exact: true }).waitFor()
@@ -215,9 +215,9 @@ suite('editing keys', { skip, timeout: 400_000 }, () => {
     await kv.page.reload()
     await shows('odd/../exact')
     for (const [path, key] of [
-      ['kv/odd/edit', 'odd/edit'],
+      ['kv/odd/edit/edit', 'odd/edit'],
       ['kv/odd/create/edit', 'odd/create'],
-      ['kv/edit?edit=1', 'edit'],
+      ['kv/edit/edit', 'edit'],
     ] as const) {
       await visit(path)
       await shows(key)
@@ -225,9 +225,6 @@ suite('editing keys', { skip, timeout: 400_000 }, () => {
     // A read of it is redirected to the key without the empty segment.
     await visit('kv/odd//create/edit')
     await text('This key does not exist')
-    await visit('kv/odd/create')
-    await link('odd/create').click()
-    await shows('odd/create')
   })
 
   test('a draft outlives a change of the token, and a reader gets no buttons', async () => {

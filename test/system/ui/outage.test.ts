@@ -19,11 +19,11 @@ suite('pages during an outage', { skip, timeout: 240_000 }, () => {
     own = quorum.servers.find((server) => server !== leader)!
     await own.ask('PUT', '/v1/kv/app', 'old')
     const root = `http://${own.host}:24000/ui/dc1/`
-    editing = await open(`${root}kv/app?edit=1`)
+    editing = await open(`${root}kv/app/edit`)
     await editing.getByLabel('Value').fill('typed by hand')
     watching = await open(`${root}kv/`)
     await watching.getByRole('link', { name: 'app' }).waitFor()
-    reading = await open(`${root}kv/started/${own.name}`)
+    reading = await open(`${root}kv/started/${own.name}/edit`)
     await reading.getByText('yes').waitFor()
   })
   after(() => quorum?.stop())

@@ -39,7 +39,7 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
   test('follows three servers from health to no leader, and keeps showing what fails and since when', async (t) => {
     const ui = await startSecuredUi({ servers: 3 })
     t.after(() => ui.stop())
-    const page = await open(ui.url('cluster'), ui.loggedIn())
+    const page = await open(ui.url('overview/server-status'), ui.loggedIn())
     t.after(() => page.context().close())
     page.setDefaultTimeout(WAIT_MS)
     await page.getByText('keeps its quorum if 1 more server fails').waitFor()

@@ -23,9 +23,8 @@ export function tally<T>(rows: readonly T[], valuesOf: (row: T) => readonly stri
   return counts
 }
 
-/** Consul calls a lack of checks `empty`; earlier releases of this UI called it `none`. */
-export const statusValues = (health: Health | 'maintenance'): string[] =>
-  health === 'none' ? ['empty', 'none'] : [health]
+/** Consul calls a lack of checks `empty`. */
+export const statusValues = (health: Health | 'maintenance'): string[] => [health === 'none' ? 'empty' : health]
 
 /** The values of the health filter that match a service. */
 export function statusValuesOf(service: UiService): string[] {

@@ -39,8 +39,6 @@ export function Entry({ datacenter, id }: EntryProps) {
     draftOf: (stored) => (stored === null ? '' : textOf(stored)),
     textOf: (text) => text,
     fromText: (text) => text,
-    // Earlier servers keep the index of an entry when one of its intentions with an ID is deleted.
-    versionOf: (stored) => `${stored.ModifyIndex} ${textOf(stored)}`,
     write: async (text, base) => (await primaryConfig(datacenter)).set(text, { cas: base?.ModifyIndex ?? 0 }),
     remove: async (base) => (await primaryConfig(datacenter)).delete(kind, name, { cas: base.ModifyIndex }),
     onRemoved() {

@@ -8,18 +8,17 @@ import { useDraft } from '../../saving/use-draft.ts'
 import { linkToKey } from '../kv-links.ts'
 import { kvAgent } from './agent.ts'
 import { draftOf, type KeyDraft, textOf } from './draft.ts'
-import { crumbsOf, type KvPageProps, SameUrlNotice, useExists } from './frame.tsx'
+import { crumbsOf, type KvProps } from './frame.tsx'
 import { isInvalid, KeyFields, saveDraft } from './key-form.tsx'
 import { useHistoryState } from './requests.ts'
 import { useTexts } from './texts.ts'
 
 type NewKey = KeyDraft & { name: string }
 
-export function CreatePage({ datacenter, name: folder, earlier }: KvPageProps) {
+export function CreatePage({ datacenter, name: folder }: KvProps) {
   const texts = useTexts()
   const common = useCommonTexts()
   const history = useHistoryState(datacenter, folder).value
-  const hasEarlier = useExists(datacenter, earlier)
   // A folder has no value, even if one was typed before the slash.
   const effective = (draft: NewKey) => (draft.name.endsWith('/') ? draftOf(null) : draft)
   const draft = useDraft<KVPair, NewKey>({
@@ -37,7 +36,6 @@ export function CreatePage({ datacenter, name: folder, earlier }: KvPageProps) {
   return (
     <>
       <PageHeader title={texts.newKey} crumbs={crumbsOf(datacenter, `${folder}new`)} />
-      {hasEarlier && <SameUrlNotice datacenter={datacenter} name={earlier!} />}
       {isDenied && <Notice tone="warning">{texts.mayNotWriteFolder}</Notice>}
       <DraftForm
         draft={draft}

@@ -7,8 +7,8 @@ import { targetOf } from './paths.ts'
 
 const PAGES = { folder: FolderPage, key: KeyPage, create: CreatePage }
 
-export default function Kv({ route: { datacenter, path, query } }: { route: Route }) {
-  const { page, name, earlier } = targetOf(path, query.has('edit'))
+export default function Kv({ route: { datacenter, path } }: { route: Route }) {
+  const { page, name } = targetOf(path)
   const Page = PAGES[page]
-  return <Page key={JSON.stringify([datacenter, name])} datacenter={datacenter} name={name} earlier={earlier} />
+  return <Page key={JSON.stringify([datacenter, name])} datacenter={datacenter} name={name} />
 }

@@ -1,7 +1,7 @@
 /** A key: its editor, its details and lock, and its history. */
 
 import { FileQuestionMark, Info, Lock, Timer } from 'lucide-preact'
-import { useContext, useEffect, useRef, useState } from 'preact/hooks'
+import { useContext, useState } from 'preact/hooks'
 import type { KVPair } from '../../../src/api/index.ts'
 import {
   Badge,
@@ -16,7 +16,6 @@ import {
   Tabs,
   useCommonTexts,
 } from '../../components/kit/index.ts'
-import { useRequest } from '../../components/use-request.ts'
 import { useLive } from '../../live.ts'
 import { usePermission } from '../../permissions.ts'
 import { navigate } from '../../router.ts'
@@ -27,7 +26,7 @@ import { linkToEntry, linkToKey } from '../kv-links.ts'
 import { kvAgent } from './agent.ts'
 import { deleteQuestion, offerUndo } from './deletion.tsx'
 import { draftOf, fromText, type KeyDraft, textOf } from './draft.ts'
-import { baseName, crumbsOf, type KvPageProps, type KvProps, SameUrlNotice, useExists } from './frame.tsx'
+import { baseName, crumbsOf, type KvProps } from './frame.tsx'
 import { KeyHistory } from './history.tsx'
 import { isInvalid, KeyFields, saveDraft } from './key-form.tsx'
 import { LockCard } from './lock.tsx'
@@ -36,13 +35,13 @@ import { kvUrl, useHistoryState } from './requests.ts'
 import { useTexts } from './texts.ts'
 import { TreeActions } from './tree-actions.tsx'
 
-export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
+export function KeyPage({ datacenter, name }: KvProps) {
   const texts = useTexts()
   const common = useCommonTexts()
   const { query } = useContext(RouteContext)
   const isHistoryTab = query.get('tab') === 'history'
   const isCallersTab = query.get('tab') === 'callers'
-  const [isCreating, setCreating] = useState(query.has('edit'))
+  const [isCreating, setCreating] = useState(false)
   const mayWrite = usePermission(datacenter, 'key', 'write', name)
   const history = useHistoryState(datacenter, name)
   const draft = useDraft<KVPair, KeyDraft>({
@@ -62,13 +61,6 @@ export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
     },
   })
   const pair = draft.latest
-  const hasEarlier = useExists(datacenter, earlier)
-  useOtherMeaning(
-    { datacenter, name },
-    pair,
-    hasEarlier ? earlier : undefined,
-    !isCreating && !isHistoryTab && !isCallersTab,
-  )
 
   const historyLink = linkToEntry(datacenter, name, { tab: 'history' })
   const missing = (
@@ -103,7 +95,6 @@ export function KeyPage({ datacenter, name, earlier }: KvPageProps) {
         badges={badges}
         actions={pair && !isFolder(name) && <TreeActions datacenter={datacenter} name={name} mayWrite={mayWrite} />}
       />
-      {hasEarlier && <SameUrlNotice datacenter={datacenter} name={earlier!} />}
       <Tabs
         label={texts.key}
         tabs={[
@@ -164,29 +155,4 @@ function Details({ pair }: { pair: KVPair }) {
       />
     </Card>
   )
-}
-
-/**
- * If the key is missing when the page opens, its URL may mean something else: a key named `edit` in earlier releases,
- * or in Consul's UI a folder without its trailing slash.
- * @param earlier that key, if it exists
- */
-function useOtherMeaning(
-  { datacenter, name }: KvProps,
-  pair: KVPair | null | undefined,
-  earlier: string | undefined,
-  isWanted: boolean,
-): void {
-  const hasExisted = useRef(false)
-  hasExisted.current ||= Boolean(pair)
-  const isMissing = isWanted && pair === null && !hasExisted.current
-  const isShort = useContext(RouteContext).path.slice(1).join('/') === name
-  const folder = useRequest(isMissing && isShort ? name : undefined, async () => {
-    const { value } = await kvAgent(datacenter).kv.keys(`${name}/`, { separator: '/' })
-    return value.length > 0 ? `${name}/` : undefined
-  }).value
-  const other = isMissing ? (earlier ?? folder) : undefined
-  useEffect(() => {
-    if (other !== undefined) navigate(linkToKey(datacenter, other) + location.search, { replace: true })
-  }, [other])
 }

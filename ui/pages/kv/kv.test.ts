@@ -18,14 +18,14 @@ test('every key, folder and create form has a URL that leads back to it', async 
       const name = segments.join('/') + (page === 'key' ? '' : '/')
       fc.pre(name !== '')
       const { pathname } = new URL(pathOf({ page, name }).map(encodeSegment).join('/'), 'http://ui')
-      const target = targetOf(pathname.slice(1).split('/').map(decodeSegment), false)
+      const target = targetOf(pathname.slice(1).split('/').map(decodeSegment))
       assert.deepEqual([target.page, target.name], [page, name])
     }),
     SEEDED,
   )
 })
 
-test("Consul's URLs and those of earlier releases are understood", () => {
+test("Consul's URLs are understood", () => {
   for (const [url, page, name] of [
     ['kv', 'folder', ''],
     ['kv/', 'folder', ''],
@@ -33,12 +33,11 @@ test("Consul's URLs and those of earlier releases are understood", () => {
     ['kv/a/b/create', 'create', 'a/b/'],
     ['kv/a/b/edit', 'key', 'a/b'],
     ['kv/create/edit', 'key', 'create'],
-    ['kv/edit', 'key', 'edit'],
-    ['kv/a/b', 'key', 'a/b'],
-    ['kv/a/edit?edit', 'key', 'a/edit'],
-    ['kv/create?edit', 'key', 'create'],
+    ['kv/edit/edit', 'key', 'edit'],
+    ['kv/edit', 'folder', 'edit/'],
+    ['kv/a/b', 'folder', 'a/b/'],
   ] as const) {
-    const target = targetOf(url.split('?')[0]!.split('/'), url.includes('?'))
+    const target = targetOf(url.split('/'))
     assert.deepEqual([target.page, target.name], [page, name], url)
   }
   assert.deepEqual(foldersAbove('/a//b/'), ['/', '/a/', '/a//'])

@@ -1,14 +1,12 @@
 /**
  * Key names and their URL paths. Links use Consul's forms: `kv/FOLDER/`, `kv/KEY/edit` and `kv/FOLDER/create`, so a key
- * named `edit` is `kv/edit/edit`. The shorter `kv/KEY` of earlier releases is accepted too.
+ * named `edit` is `kv/edit/edit`. As in Consul, a folder's last slash may be left out.
  */
 
 export interface Target {
   page: 'folder' | 'key' | 'create'
   /** The key, or the folder with its trailing slash. */
   name: string
-  /** The key that the URL meant in earlier releases, if that is another one. */
-  earlier?: string
 }
 
 export const isFolder = (name: string): boolean => name === '' || name.endsWith('/')
@@ -32,20 +30,16 @@ export function pathOf({ page, name }: Target): string[] {
   return ['kv', ...(segments === parts ? parts.slice(0, -1) : [name]), 'create']
 }
 
-/**
- * @param path the segments after the datacenter
- * @param hasEditFlag the URL has `?edit`, as the editor of earlier releases had
- */
-export function targetOf(path: readonly string[], hasEditFlag: boolean): Target {
+/** @param path the segments after the datacenter */
+export function targetOf(path: readonly string[]): Target {
   const segments = path.slice(1)
   const whole = segments.join('/')
   const before = segments.slice(0, -1).join('/')
   if (isFolder(whole)) return { page: 'folder', name: whole }
-  if (hasEditFlag) return { page: 'key', name: whole }
-  if (segments.at(-1) === 'edit' && before !== '') return { page: 'key', name: before, earlier: whole }
-  if (segments.at(-1) !== 'create') return { page: 'key', name: whole }
+  if (segments.at(-1) === 'edit' && before !== '') return { page: 'key', name: before }
+  if (segments.at(-1) !== 'create') return { page: 'folder', name: `${whole}/` }
   const isWhole = segments.length === 1 || (segments.length === 2 && before.endsWith('/'))
-  return { page: 'create', name: isWhole ? before : `${before}/`, earlier: whole }
+  return { page: 'create', name: isWhole ? before : `${before}/` }
 }
 
 /** The deepest folder that contains all these keys. */

@@ -20,7 +20,6 @@ export const useTexts = defineTexts({
     noKeys: 'No keys yet',
     emptyFolder: 'This folder is empty',
     noKeysHelp: 'Create a key here, import an export, or use the command line.',
-    alsoKey: 'You may be looking for the key',
 
     newKey: 'New key',
     keyOrFolder: 'Key or folder',
@@ -123,7 +122,6 @@ export const useTexts = defineTexts({
     noKeys: '还没有键',
     emptyFolder: '此文件夹为空',
     noKeysHelp: '可以在此创建键、导入已导出的文件，或使用命令行。',
-    alsoKey: '您要找的可能是键',
 
     newKey: '创建键',
     keyOrFolder: '键或文件夹',

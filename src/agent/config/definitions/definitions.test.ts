@@ -111,7 +111,6 @@ test('a service with Unix sockets, a transparent proxy and a peer upstream', () 
     name: 'web',
     socket_path: '/run/web',
     kind: 'connect-proxy',
-    port: 1,
     proxy: {
       destination_service_name: 'x',
       mode: 'transparent',

@@ -43,16 +43,6 @@ export function buildDefinitions(settings: Settings, problems: string[], implied
   }
 }
 
-/** Finds services, including sidecars, that have both a socket and a TCP address. */
-export function toleratedErrors(settings: Settings): string[] {
-  return listOf(settings.services)
-    .flatMap((block) => [block, ...listOf([(block.connect as Settings | undefined)?.sidecar_service ?? {}])])
-    .filter(({ port, address, socket_path }) => socket_path !== undefined && (port ?? address) !== undefined)
-    .map(
-      ({ name, socket_path }) => `service ${text(name)} cannot have both socket path ${socket_path} and address/port`,
-    )
-}
-
 /** Consul starts with an invalid sidecar in a file, and its service works, so this is no error. */
 export function sidecarWarnings(services: readonly ServiceDefinition[]): string[] {
   return services.flatMap(({ service, sidecar }) => {
@@ -102,6 +92,8 @@ function buildService(block: Settings, problems: string[]): ServiceDefinition {
   if (badWeights !== undefined) {
     problems.push(`Invalid weight definition for service ${Service}: ${badWeights}`)
   }
+  if (block.socket_path !== undefined && (block.port ?? block.address) !== undefined)
+    problems.push(`service ${Service} cannot have both socket path ${text(block.socket_path)} and address/port`)
   const proxy = buildProxy((block.proxy ?? {}) as Settings, problems)
   const connect = block.connect as Settings | undefined
   const sidecar = buildSidecar(connect?.sidecar_service as Settings | undefined, problems)

@@ -8,9 +8,10 @@ import type { Shape, StructShape } from './shapes.ts'
 /** Keys added in later Consul versions. Service keys are matched by suffix, because services can be nested. */
 const LATER: readonly (readonly [key: RegExp, version: string])[] = [[/\.upstreams\[\d+\]\.destination_port$/, '2.0']]
 
-/** Keys that Consul removed, and their replacements. */
-const REMOVED: readonly (readonly [key: RegExp, instead: string])[] = [
-  [/(^|\.)(check|checks\[\d+\])\.script$/, 'args, a list of the program and its arguments'],
+/** Keys that no longer exist, and what to do. */
+const REMOVED: readonly (readonly [key: RegExp, remedy: string])[] = [
+  [/(^|\.)(check|checks\[\d+\])\.script$/, 'use args, a list of the program and its arguments'],
+  [/^proconsul\.state_engine$/, 'remove it, since the state is always in memory'],
 ]
 
 /**
@@ -24,7 +25,7 @@ export function unknownKeyText(path: string, root: StructShape): string {
     return `${message}: added in Consul ${later[1]}, but Proconsul supports the keys of 1.16; remove it to start`
   }
   const removed = REMOVED.find(([key]) => key.test(path.toLowerCase()))
-  if (removed !== undefined) return `${message}: use ${removed[1]}`
+  if (removed !== undefined) return `${message}: ${removed[1]}`
   const near = nearestKey(path.toLowerCase(), root)
   return near === undefined ? message : `${message}: did you mean ${near}?`
 }

@@ -19,7 +19,7 @@ export const BACKUP_DESTINATIONS = struct(
     aws_storage: listOf(AWS_STORAGE),
     azure_blob_storage: listOf('object'),
     google_storage: listOf('object'),
-    // The names of earlier releases.
+    // Second names, which the manual shows.
     local: listOf(LOCAL_STORAGE),
     aws_s3: listOf(AWS_STORAGE),
     azure_blob: listOf('object'),

@@ -96,9 +96,6 @@ export const NODE_KEYS = [
     'Public names under which a [browser](security.md#web-pages) may use the API on loopback. `.example.com` is a whole domain.',
   ),
   string('proconsul.otlp_endpoint', 'URL of an OpenTelemetry collector that receives metrics over OTLP/HTTP.'),
-  string('proconsul.state_engine', 'Selected the state store of earlier versions. The state is always in memory.', {
-    inactive: 'ignored',
-  }),
   integer(
     'proconsul.memory_limit_mb',
     'Memory limit for live data, in MiB; 0 derives it from the host and the cgroup.',

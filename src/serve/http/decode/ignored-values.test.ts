@@ -1,10 +1,7 @@
-/** A field that a release starts to read must not refuse the values that were accepted while it was ignored. */
+/** Fields that Consul 1.16 ignores in a request, and that Proconsul reads, accept the values that Consul lets pass. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { aclAuthMethod, aclToken } from '../../../model/acl/acl.ts'
-import { healthCheckDefinition } from '../../../model/catalog/health.ts'
 import { type Decode, decodeJson } from '../../../wire/json/decode.ts'
-import { decoderOf } from '../../../wire/json/decode-fields.ts'
 import { decodeEntry } from './config-bodies.ts'
 import { serviceOf, txnCheck, txnService } from './txn-bodies.ts'
 
@@ -34,16 +31,4 @@ test('an empty value of another type leaves a later field of a config entry unse
   assert.deepEqual(route({ TimeoutFilter: { RequestTimeout: '' }, RetryFilter: [] }), route({}))
   assert.notDeepEqual(route({ RetryFilter: { NumRetries: 0 } }), route({}))
   assert.throws(() => route({ TimeoutFilter: { RequestTimeout: 'never' } }), /invalid duration/)
-})
-
-test('an empty value of another type leaves the names of tokens and sessions unset', () => {
-  const decoders: Record<string, Decode<object>> = {
-    Name: decoderOf(aclToken),
-    TokenNameFormat: decoderOf(aclAuthMethod),
-    SessionName: decoderOf(healthCheckDefinition),
-  }
-  for (const [field, decode] of Object.entries(decoders)) {
-    for (const empty of [0, false, [], {}]) assert.deepEqual(read(decode, { [field]: empty }), read(decode, {}))
-    assert.throws(() => read(decode, { [field]: 1 }), /cannot unmarshal number/)
-  }
 })

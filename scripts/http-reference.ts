@@ -1,2 +1,0 @@
-/** The same as `npm run docs`, under an earlier name. */
-import './reference.ts'
