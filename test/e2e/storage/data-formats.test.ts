@@ -1,7 +1,7 @@
 /**
  * Data directories of every format (testdata/data-layout-*.json.br: base64 files by name) open without data loss. Each
  * has a snapshot and later log entries, and from format 2 on a service registered with the agent. Formats 1 and 2 keep
- * the state in a separate file, which is removed.
+ * the state in a separate file, which is removed. So do the directory and a backup of every release (record-release.ts).
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -9,7 +9,9 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
 import { brotliDecompressSync } from 'node:zlib'
-import { startAgentProcess } from '../../support/process.ts'
+import { type AgentProcess, startAgentProcess } from '../../support/process.ts'
+import { makeUntil } from '../../support/until.ts'
+import { BACKUP, MANAGEMENT, SECRETS, STORED_SERVER } from './stored-server.ts'
 
 function unpack(format: string, folder: string): void {
   const packed = readFileSync(new URL(`testdata/data-layout-${format}.json.br`, import.meta.url))
@@ -120,3 +122,58 @@ test('format 3 opens with its KV history, from the snapshot and from the log', a
     rmSync(folder, { recursive: true })
   }
 })
+
+/** What record-release.ts has written to the servers under this name. */
+async function assertWritten(agent: AgentProcess, name: keyof typeof SECRETS): Promise<void> {
+  const get = async (path: string, token = MANAGEMENT) =>
+    JSON.parse((await agent.http('GET', `/v1/${path}`, undefined, { 'X-Consul-Token': token })).body)
+  const [session] = await get(`session/node/${name}`)
+  assert.partialDeepStrictEqual(await get('kv/?recurse', SECRETS[name]), [
+    { Key: `${name}/key`, Value: btoa('2'), Flags: 7 },
+    { Key: `${name}/lock`, Session: session.ID },
+  ])
+  assert.partialDeepStrictEqual(await get(`kv/${name}/key?history`), [{ Value: btoa('2') }, { Value: btoa('1') }])
+  assert.equal((await get(`config/service-defaults/${name}`)).Protocol, 'http')
+  assert.equal((await get(`connect/intentions/exact?source=api&destination=${name}`)).Action, 'allow')
+  assert.partialDeepStrictEqual((await get(`query/${name}/execute`)).Nodes, [{ Service: { Port: 5432 } }])
+}
+
+const RELEASES = readdirSync(new URL('testdata', import.meta.url)).flatMap((file) => /\d+\.\d+\.\d+/.exec(file) ?? [])
+
+for (const version of RELEASES) {
+  test(`the directory of ${version} opens whole, and its backup is restored`, async (t) => {
+    const folder = mkdtempSync(join(tmpdir(), 'proconsul-stored-'))
+    unpack(version, folder)
+    const backup = readFileSync(join(folder, BACKUP))
+    rmSync(join(folder, BACKUP))
+    const agent = await startAgentProcess([...STORED_SERVER, `-data-dir=${folder}`], { token: MANAGEMENT })
+    t.after(async () => {
+      await agent.kill()
+      rmSync(folder, { recursive: true })
+    })
+    const send = (method: string, path: string, body?: Uint8Array) =>
+      agent.http(method, `/v1/${path}`, body, { 'X-Consul-Token': MANAGEMENT })
+    const get = async (path: string) => JSON.parse((await send('GET', path)).body)
+    const names = ['early', 'late'] as const
+
+    for (const name of names) {
+      await assertWritten(agent, name)
+      assert.partialDeepStrictEqual(await get('agent/services'), {
+        [name]: { Port: 80 },
+        [`${name}-sidecar-proxy`]: { Kind: 'connect-proxy' },
+        [`${name}-socket`]: { Port: 81, SocketPath: '/run/web.sock' },
+      })
+      assert.partialDeepStrictEqual((await get('agent/checks'))[`service:${name}`], {
+        Status: 'passing',
+        Output: 'fine',
+      })
+    }
+    const until = makeUntil(60_000, agent.output)
+    await until('a certificate', async () => (await send('GET', 'agent/connect/ca/leaf/late')).status === 200)
+    assert.equal((await get('connect/ca/roots')).Roots.length, 1, 'the stored CA has signed it')
+
+    assert.equal((await send('DELETE', 'kv/late/?recurse')).status, 200)
+    assert.equal((await send('PUT', 'snapshot', backup)).status, 200)
+    for (const name of names) await assertWritten(agent, name)
+  })
+}
