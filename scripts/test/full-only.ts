@@ -71,7 +71,7 @@ export const FULL_ONLY: readonly string[] = [
   // test/sim/last-known.test.ts and last-known-failover.test.ts stay in the gate.
   'test/system/cluster/last-known.test.ts',
 
-  // test/e2e/storage/data-formats.test.ts opens the data of every earlier release in the gate.
+  // test/e2e/storage/data-formats.test.ts opens the data of every release in the gate.
   'test/system/cluster/downgrade.test.ts',
   'test/system/storage/log-upgrade.test.ts',
   // test/sim/kv-expiry.test.ts and stalls.test.ts stay in the gate.
@@ -137,7 +137,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/interop/raft/state.test.ts',
   'test/interop/raft/templates.test.ts',
   'test/interop/tls/tls.test.ts',
-  'test/system/cluster/downgrade-oldest.test.ts',
+  'test/system/cluster/outdated.test.ts',
 
   // Further scenarios of features.
   'test/e2e/agent/restart-checks.test.ts',

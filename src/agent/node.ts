@@ -43,6 +43,7 @@ import { type LeafCerts, makeLeafCerts } from './mesh/leaf-certs.ts'
 import type { ClusterSize } from './mesh/xds/capacity.ts'
 import { xdsMethods } from './mesh/xds/methods.ts'
 import { sendCoordinates } from './network/gossip/coordinates.ts'
+import { logOutdatedMembers } from './network/gossip/outdated-members.ts'
 import type { Pools } from './network/gossip/pools.ts'
 import { makeUserEvents } from './network/gossip/user-events.ts'
 import type { Pool } from './network/rpc/pool.ts'
@@ -195,6 +196,7 @@ export async function runCommon(agent: NodeDeps, role: Role): Promise<Common> {
     disposables,
   })
   agent.restarts.add(local)
+  logOutdatedMembers(host, pools, config.server)
   pools.onMember('lan', () => local.clusterChanged(members()))
   // Sync check results that could not be written while there was no leader.
   pools.onNewLeader(local.leaderChanged)
@@ -305,14 +307,14 @@ function startRecords(agent: NodeDeps, { call, peek }: Caller, resolveToken: Res
 /** What the HTTP, DNS and xDS handlers see of the agent. */
 function makeBackend(
   { config, host, registry, tokens }: NodeDeps,
-  { caller, snapshot, resolveToken, features }: Role,
+  { caller, snapshot, resolveToken }: Role,
   { self, cache, leafCerts, lockWatches, stopping }: BackendComponents,
 ): Backend {
   const calls = host.metrics.counter('client.rpc')
   const abandoned = new AbandonedWrites(host, config.datacenter)
   function send<M extends Method>(method: M, args: Args<M>, context?: CallContext): Promise<Reply<M>> {
     if (method !== 'Agentless.Renew') return lockWatches.call(method, args, context)
-    return renewLease(caller, features, args as Args<'Agentless.Renew'>, context) as Promise<Reply<M>>
+    return renewLease(caller, args as Args<'Agentless.Renew'>, context) as Promise<Reply<M>>
   }
   return {
     cached: (method, args, context) => cache.get(method, args, context),

@@ -3,7 +3,7 @@ import { onSignals } from '../host/process/platform/signals.ts'
 
 /**
  * Stops the agent without leaving, and has the others wait for its return; the systemd unit sends it for a restart.
- * Unlike the usual candidates, it also ends Consul and Proconsul 0.4.0, and dumps no core. Only Linux has it, and its
+ * Unlike the usual candidates, it also ends Consul, and dumps no core. Only Linux has it, and its
  * kernel never sends it.
  */
 export const RESTART_SIGNAL = 'SIGSTKFLT'

@@ -9,18 +9,15 @@ export interface FeatureInfo {
   title: string
   /** The first Consul version with the feature, as major and minor. Absent if no version has it. */
   consul?: readonly [number, number]
-  /**
-   * The first value of Proconsul's `FEATURE_LEVEL` with the feature. Absent for a feature with an RPC method of its
-   * own that is not gated, since a server without the method refuses it.
-   */
+  /** The first value of Proconsul's `FEATURE_LEVEL` with the feature. Absent if the previous release has it. */
   level?: number
+  /** It has an RPC method of its own and is not gated, since a server without the method refuses it. */
+  isUngated?: true
   /** Whether the agent that configures a proxy needs it too. */
   configuresProxies?: true
 }
 
-/**
- * The Serf tag in which Proconsul advertises `FEATURE_LEVEL`. Without it the level is 0, as on client agents below 6.
- */
+/** The Serf tag in which Proconsul advertises `FEATURE_LEVEL`. */
 export const FEATURE_TAG = 'proconsul_ft'
 /** The Serf tag of a server with `proconsul.agentless.leases`. */
 export const LEASES_TAG = 'proconsul_leases'
@@ -30,29 +27,23 @@ export const DENIES_TAG = 'proconsul_deny'
 export const PRIMARY_TAG = 'proconsul_primary'
 /** Raise it with the first release that adds a feature below. */
 export const FEATURE_LEVEL = 14
-/** From this level on, every change of a result raises its index, and wakes its blocking queries and streams. */
-export const EXACT_WATCHES_LEVEL = 3
-/** From this level on, a server loads the gateway mappings of a snapshot, and follows `KEEP_LISTED_SERVICES`. */
-export const EXACT_GATEWAYS_LEVEL = 5
-/** From this level on, an agent announces its cluster ID if it has one (cluster/identity.ts). */
-export const IDENTITY_LEVEL = 10
-/** From this level on, an enrolled agent has node keys, and a server checks them (cluster/enrollment.ts). */
-export const NODE_KEYS_LEVEL = 11
-/** From this level on, a server sends notices to the client agents that wait for a handshake (rpc/queued-dial.ts). */
-export const QUEUE_NOTICES_LEVEL = 13
+/**
+ * The level of the previous release. A member below it is outdated (cluster/release.ts): like Consul's agents, it is
+ * taken to have none of Proconsul's features. Raise it after each release, and drop the levels below that it reaches.
+ */
+export const PREVIOUS_LEVEL = 13
 
 /** The kinds, fields and values that this version added to config entries (config-entries/later-uses.ts). */
 const entriesOf = (major: number, minor: number): FeatureInfo => ({
   title: `config entry settings of Consul ${major}.${minor}`,
   consul: [major, minor],
-  level: 6,
   configuresProxies: true,
 })
 
 export const FEATURES = {
-  'templated-policies': { title: 'templated policies', consul: [1, 17], level: 1 },
-  'policy-bindings': { title: 'binding rules of type "policy"', consul: [1, 18], level: 1 },
-  'service-ports': { title: 'named service ports', consul: [1, 22], level: 1 },
+  'templated-policies': { title: 'templated policies', consul: [1, 17] },
+  'policy-bindings': { title: 'binding rules of type "policy"', consul: [1, 18] },
+  'service-ports': { title: 'named service ports', consul: [1, 22] },
   'entries-1.17': entriesOf(1, 17),
   'entries-1.18': entriesOf(1, 18),
   'entries-1.19': entriesOf(1, 19),
@@ -61,28 +52,25 @@ export const FEATURES = {
   'entries-1.22': entriesOf(1, 22),
   'entries-2.0': entriesOf(2, 0),
   'entries-2.1': entriesOf(2, 1),
-  'kv-history': { title: 'KV versions', level: 2 },
-  'kv-expiry': { title: 'expiring keys', level: 2 },
-  'kv-paging': { title: 'KV pages and counts', level: 2 },
-  'cluster-peering': { title: 'cluster peerings', consul: [1, 14], level: 2 },
+  'kv-history': { title: 'KV versions' },
+  'kv-expiry': { title: 'expiring keys' },
+  'kv-paging': { title: 'KV pages and counts' },
+  'cluster-peering': { title: 'cluster peerings', consul: [1, 14] },
+  /** It keeps its level: an outdated leader expires leases, so their renewals must not be refused beside it. */
   agentless: { title: 'leases and external checks', level: 4 },
   /** Reported instead of refused (agent/dispatch/reads/ignored-selection.ts). */
-  'instance-selection': { title: 'instance selection policies in prepared queries', level: 4 },
-  'feature-gates': { title: 'feature gates', level: 6 },
-  'token-names': { title: 'token names', consul: [2, 0], level: 6 },
-  'session-checks': { title: 'session checks', consul: [1, 21], level: 6 },
-  'virtual-ip-ranges': { title: 'configured networks of virtual IPs', level: 6 },
-  /** Never refused: an agent renews with a write instead (agent/server/agentless/renewal.ts). */
-  'lease-extension': { title: 'repeatable renewals of leases', level: 7 },
+  'instance-selection': { title: 'instance selection policies in prepared queries' },
+  'feature-gates': { title: 'feature gates' },
+  'token-names': { title: 'token names', consul: [2, 0] },
+  'session-checks': { title: 'session checks', consul: [1, 21] },
+  'virtual-ip-ranges': { title: 'configured networks of virtual IPs' },
   /** Never refused: an agent sends a write without an identity instead (agent/dispatch/writes/identified-writes.ts). */
-  'exactly-once': { title: 'writes with an identity', level: 8 },
-  drains: { title: 'drains', level: 9 },
-  /** Reported instead of refused, like `instance-selection`. */
-  'strict-tags': { title: 'strict tags in prepared queries', level: 12 },
+  'exactly-once': { title: 'writes with an identity' },
+  drains: { title: 'drains' },
   /** Never refused: an agent sends each renewal alone instead (agent/network/rpc/renewal-batches.ts). */
-  'renewal-batches': { title: 'batches of lease renewals', level: 12 },
+  'renewal-batches': { title: 'batches of lease renewals' },
   /** Never refused: an agent removes its unsynced checks itself instead (core/local/unsynced-reporter.ts). */
-  'unsynced-reports': { title: 'unsynced reports', level: 12 },
+  'unsynced-reports': { title: 'unsynced reports' },
   /** Never refused: the leader names none instead, since an earlier one would leave them outdated (core/leader/unsynced.ts). */
   'unsynced-causes': { title: 'causes of unsynced checks', level: 14 },
   /** Consul 1.16 has them. A server without them rejects the log entry that the others apply. */
@@ -97,7 +85,7 @@ export const FEATURES = {
   'token-rotation': { title: 'token rotations', level: 14 },
   /** Only `consul acl team create` refuses it. A server without it ignores the rules, which then grant nothing. */
   'role-rules': { title: 'ACL rules for roles', level: 14 },
-  'acl-cas': { title: 'conditional ACL writes' },
+  'acl-cas': { title: 'conditional ACL writes', isUngated: true },
 } as const satisfies Record<string, FeatureInfo>
 
 /** The response header with which an agent confirms that a request's feature took effect. */

@@ -3,6 +3,8 @@ import assert from 'node:assert/strict'
 import { globSync } from 'node:fs'
 import { test } from 'node:test'
 import { PROCONSUL_VERSION } from '../../src/agent/config/version.ts'
+import { PREVIOUS_VERSION } from '../../src/model/cluster/release.ts'
+import { PREVIOUS_LEVEL } from '../../src/model/features.ts'
 import { readPage, sectionOf } from '../support/pages.ts'
 import { PREVIOUS_RELEASE } from '../support/previous-release.ts'
 import { ROOT } from '../support/process.ts'
@@ -11,8 +13,9 @@ const UPGRADE_GUIDE = 'docs/guides/upgrade.md'
 const PAGES = globSync(['*.md', '{docs,examples}/**/*.md'], { cwd: ROOT })
 
 /** The rows of the table of versions, newest first. */
-const RELEASES = [...sectionOf(readPage(UPGRADE_GUIDE), 'Versions').matchAll(/^\| (.*?\d) \| (?:`(\w+)`)?/gm)].map(
-  ([, version, commit]) => ({ version: version!, commit }),
+const RELEASES = Array.from(
+  sectionOf(readPage(UPGRADE_GUIDE), 'Versions').matchAll(/^\| (.*?\d) \| (?:`(\w+)`)?.*\| (\d+) \|$/gm),
+  ([, version, commit, level]) => ({ version: version!, commit, level: Number(level) }),
 )
 
 test('the package and the upgrade guide have the version of the program', () => {
@@ -20,15 +23,23 @@ test('the package and the upgrade guide have the version of the program', () => 
   assert.equal(RELEASES[0]?.version, PROCONSUL_VERSION)
 })
 
-test('the changelog has one section per numbered version', () => {
-  assert.deepEqual(
-    readPage('CHANGELOG.md').match(/(?<=^## )(?!Unreleased$).*/gm),
-    RELEASES.map(({ version }) => version).filter((version) => /^\d/.test(version)),
-  )
+test('the changelog has two sections: the newest changes, and those of the release before them', () => {
+  const sections = readPage('CHANGELOG.md').match(/(?<=^## ).*/gm)!
+  const versions = RELEASES.map(({ version }) => version)
+  assert.deepEqual(sections, (sections[0] === 'Unreleased' ? ['Unreleased', ...versions] : versions).slice(0, 2))
 })
 
-test('the tests go back to the previous version', () => {
-  assert.equal(RELEASES[1]?.commit, PREVIOUS_RELEASE.slice(0, 7))
+test('the program and the tests go back to the previous release', () => {
+  const { version, commit, level } = RELEASES.find((each) => each.commit !== undefined)!
+  assert.deepEqual([version, commit, level], [PREVIOUS_VERSION, PREVIOUS_RELEASE.slice(0, 7), PREVIOUS_LEVEL])
+})
+
+test('each release has a fixture of its data', () => {
+  const fixtures = globSync('*', { cwd: `${ROOT}/test/e2e/storage/testdata` })
+  const lacking = RELEASES.filter(
+    ({ version, commit }) => commit && !fixtures.includes(`data-layout-${version}.json.br`),
+  )
+  assert.deepEqual(lacking, [])
 })
 
 test('file names, images and output in the manual have the current version', () => {

@@ -4,17 +4,13 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { ROOT } from './process.ts'
 
-export const RELEASE_0_6_0 = 'ad6310e18530798e16b7b834cb87402f8a237938'
-export const RELEASE_0_5_0 = '1b140aeed917613108c3b9dd892590abeee64f33'
-export const RELEASE_0_4_0 = 'f97da6b6b35a963534d0c8b77a7cde083974707a'
-export const RELEASE_0_3_0 = '85348aede58287642723cd244cc4c7f00921dfe5'
-export const RELEASE_0_2_0 = '7003782ea5cefb1b778de78854ddac82b8e304db'
-export const RELEASE_0_1_0 = '106a146055ac37373938d1632ea910124cb2f7b7'
 /** Update with each release, together with the table of versions in docs/guides/upgrade.md. */
-export const PREVIOUS_RELEASE = RELEASE_0_6_0
-/** The last release without KV history, expiry and paging. */
-export const FEATURE_LEVEL_1_RELEASE = '574a0849fbc84e4664b8d788d9fcc6f0b7c7d440'
-/** The last release without templated policies and named ports. */
+export const PREVIOUS_RELEASE = '7f5b34d45d9a4bc11e151f1b21685117d249afb1'
+/** Outdated releases, for the tests of their data and of the upgrade from them. */
+export const RELEASE_0_6_0 = 'ad6310e18530798e16b7b834cb87402f8a237938'
+export const RELEASE_0_4_0 = 'f97da6b6b35a963534d0c8b77a7cde083974707a'
+export const RELEASE_0_2_0 = '7003782ea5cefb1b778de78854ddac82b8e304db'
+/** The last build without templated policies and named ports, which stands in for Consul. */
 export const FEATURE_LEVEL_0_RELEASE = 'f12861dd4e0d5b9e83010cf520994ccd59065ffc'
 
 /** @returns the skip reason if the release is not in the git history, otherwise false */

@@ -123,7 +123,7 @@ advise() {
     echo "$(units_with $pin | xargs) still runs Consul. To change to Proconsul: sudo proconsul-take-over"
   elif is_active consul.service && runs_proconsul consul.service; then
     echo 'The running agent was not restarted. To restart it: consul restart'
-    echo 'If it runs 0.4.0 or earlier: systemctl restart consul (on the leader, after consul operator raft transfer-leader)'
+    echo 'If it runs an older release than the previous one: consul help guides/upgrade from-an-older-release'
   fi
 }
 

@@ -146,18 +146,14 @@ test('a prepared query whose selection a server may ignore is answered, counted,
   assert.equal(warned.length, 3)
 })
 
-test('a server of 0.5.0 is reported only for the services that have strict tags', async () => {
-  const warned: string[] = []
-  const gate = gateOf([ours, { name: 'earlier', tags: { ...CURRENT, proconsul_ft: '11' }, status: 'alive' }])
-  const log = { ...silentLog, warn: (text: string, fields?: Fields) => void warned.push(`${fields?.service}: ${text}`) }
-  const watch = selectionWatcher({ now: () => 0, metrics: NO_METRICS }, gate, log)
-  const Policies = [
-    { Service: 'web', FailOpen: true },
-    { Service: 'db', FailOpenExcept: ['primary'] },
-  ]
-  const args = { QueryIDOrName: 'q', Selection: { Region: '', Zone: '', Policies } }
-  for (const { Service } of Policies) await watch('PreparedQuery.Execute', args, Promise.resolve({ Service } as never))
-  assert.match(warned.join('\n'), /^db: a server does not support strict_tags[^\n]*$/)
+test('an outdated server has no feature but leases, which its leader would expire', () => {
+  const at = (proconsul_ft: string) => gateOf([ours, { ...ours, tags: { ...CURRENT, proconsul_ft } }])
+  for (const feature of ['drains', 'kv-expiry', 'service-ports', 'exactly-once'] as const) {
+    assert.equal(at('13').refusal({ feature }), undefined)
+    assert.match(at('12').refusal({ feature })!, /runs an earlier release of Proconsul/)
+  }
+  const renewal = requestUse('Agentless.Renew', { Node: 'n', CheckID: 'c', Status: 'passing', Output: '' })!
+  assert.equal(at('12').check(renewal, {}), undefined)
 })
 
 test('a query template with a condition waits for the servers of 0.7.0, and not for Consul 1.16', () => {

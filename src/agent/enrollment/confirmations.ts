@@ -2,15 +2,9 @@
 import { fullName, isRemoved, UNCONFIRMED } from '../../core/enrollment/ledger.ts'
 import { isAlive, isMajority } from '../../core/enrollment/versions.ts'
 import { collectRows } from '../../core/store/engine/slices.ts'
-import {
-  ANY_KEY,
-  type Confirmation,
-  type ConfirmRequest,
-  lacksNodeKeys,
-  type NodeRecord,
-  parseCode,
-} from '../../model/cluster/enrollment.ts'
+import { type Confirmation, type ConfirmRequest, type NodeRecord, parseCode } from '../../model/cluster/enrollment.ts'
 import { NODE_TOKEN_KINDS, nodeTokenAccessor, nodeTokenDescription } from '../../model/cluster/enrollment-rows.ts'
+import { isOutdated } from '../../model/cluster/release.ts'
 import { refused } from '../../model/errors.ts'
 import type { CallContext } from '../../model/rpc.ts'
 import { INITIAL_TOKEN_DESCRIPTION } from '../server/leader/acl.ts'
@@ -58,7 +52,7 @@ function confirmedRecord(server: EnrolledServer, text: string): NodeRecord {
   const { datacenter: Datacenter, node, role, keyHash } = code
   const record = server.registry.node(node, Datacenter)
   if (record?.Role !== role || isRemoved(record)) throw refused(`no ${role} ${Datacenter}/${node} has enrolled`)
-  return withKey({ ...record, Datacenter, ...safeVersionOf(server, role) }, keyHash === ANY_KEY ? '' : keyHash)
+  return withKey({ ...record, Datacenter, ...safeVersionOf(server, role) }, keyHash)
 }
 
 /** Nobody is shut out unless the rotation that follows can keep its key to the confirmed servers, and can finish. */
@@ -67,8 +61,7 @@ async function requireRotatable(server: EnrolledServer, confirmed: readonly Node
   const [kind] = enrollment.own.current.Trust.Step.split('-')
   if (kind !== 'idle')
     throw refused(`another rotation is unfinished: run consul cluster rotate -${kind} without -leaked to continue it`)
-  if (confirmed.some(({ KeyHash }) => !KeyHash)) throw refused(`a code that ends in "${ANY_KEY}" would admit a copy`)
-  const older = pools.lanServers().find((member) => isAlive(member) && lacksNodeKeys(member))
+  const older = pools.lanServers().find((member) => isAlive(member) && isOutdated(member.tags))
   if (older !== undefined) throw refused(`the server ${older.name} cannot be confirmed: upgrade it first`)
   const local = new Map(
     confirmed.flatMap((each) => (each.Datacenter === config.datacenter ? [[each.Node, each.KeyHash]] : [])),

@@ -88,7 +88,7 @@ export class Federation {
       try {
         const { Grant } = await callServer(calls, address, 'Enrollment.Refresh', request)
         if (Grant?.Ledger) return Grant
-        problems.push(`${address}: this server has been removed there, or that one runs an earlier release`)
+        problems.push(`${address}: this server has been removed there, or that one runs an outdated release`)
       } catch (error) {
         problems.push(`${address}: ${messageOf(error)}`)
       }

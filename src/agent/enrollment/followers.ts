@@ -6,13 +6,10 @@ import { isServer } from '../../core/gossip/pools.ts'
 import type { SerfMember } from '../../core/gossip/roster.ts'
 import type { KeyOutcome } from '../../core/gossip/serf.ts'
 import {
-  ANY_KEY,
   CA_BACKDATING_MS,
   CONFIRM_REMEDY,
   ENROLLMENT_TAG,
-  formatCode,
   type LaggingAgent,
-  lacksNodeKeys,
   type RotationProgress,
   type Trust,
 } from '../../model/cluster/enrollment.ts'
@@ -65,7 +62,6 @@ export class Followers {
       Removed: alive.flatMap((member) => (this.#isRemoved(member) ? member.name : [])).slice(0, NAMED_MAX),
       AbsentCount: absent.length,
       Absent: absent.slice(0, NAMED_MAX).map(({ Node }) => Node),
-      WithoutNodeKeys: running.filter(lacksNodeKeys).length,
       RemovedWithCAKey: this.#removedWithCaKey().slice(0, NAMED_MAX),
     }
   }
@@ -130,13 +126,8 @@ export class Followers {
   #explained(agent: LaggingAgent): LaggingAgent {
     const record = this.#server.registry.node(agent.Node)
     const from = record && this.#grants.refusedFrom(record)
-    if (record === undefined || from === undefined) return agent
-    const { config, pools } = this.#server
-    const member = pools.lan.serf.member(agent.Node)
-    const code = formatCode({ datacenter: config.datacenter, node: agent.Node, role: record.Role, keyHash: ANY_KEY })
-    const remedy =
-      member && lacksNodeKeys(member) ? `upgrade it, or run consul cluster confirm ${code}` : CONFIRM_REMEDY
-    return { ...agent, Reason: `its node key was refused, from ${from}; ${remedy}` }
+    if (from === undefined) return agent
+    return { ...agent, Reason: `its node key was refused, from ${from}; ${CONFIRM_REMEDY}` }
   }
 
   /** The agents that a rotation concerns. It is meant to shut out those that were removed. */

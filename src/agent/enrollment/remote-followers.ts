@@ -86,8 +86,7 @@ function withReport(sum: Progress, [datacenter, report]: [string, Report]): Prog
   const part = typeof report === 'string' ? laggingAsWhole(report) : report
   const qualified = (node: string) => `${datacenter}/${node}`
   const total = { ...sum }
-  for (const count of ['Agents', 'LaggingCount', 'Unenrolled', 'AbsentCount', 'WithoutNodeKeys'] as const)
-    total[count] += part[count] ?? 0
+  for (const count of ['Agents', 'LaggingCount', 'Unenrolled', 'AbsentCount'] as const) total[count] += part[count] ?? 0
   for (const list of ['Removed', 'Absent'] as const)
     total[list] = [...sum[list], ...(part[list] ?? []).map(qualified)].slice(0, NAMED_MAX)
   const lagging = (part.Lagging ?? []).map(({ Node, Reason }) => ({ Node: qualified(Node), Reason }))

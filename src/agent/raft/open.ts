@@ -22,7 +22,6 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
-import { EXACT_GATEWAYS_LEVEL } from '../../model/features.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
 import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -257,7 +256,7 @@ function gossipedPeers(datacenter: string) {
     loadExactSnapshots: (servers: readonly Server[]) => servers.every(({ id }) => peers.get(id)?.isExact ?? true),
     update(member: SerfMember) {
       const server = serverOf(member, datacenter)
-      const isExact = hasFeatureLevel(member, EXACT_GATEWAYS_LEVEL)
+      const isExact = hasFeatureLevel(member)
       if (server !== undefined) peers.set(server.id, { address: server.address, isExact })
     },
   }

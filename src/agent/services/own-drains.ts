@@ -30,7 +30,7 @@ export interface OwnDrainsDeps {
   nodeName: string
   token(): string
   services(): NodeService[]
-  /** Whether a server is Consul, or a release without drains. */
+  /** Whether a server is Consul, or outdated. */
   serversLackDrains(): boolean
 }
 

@@ -23,7 +23,7 @@ import { fail, type Io } from '../command.ts'
 import { logFilePath } from './log-file.ts'
 import { makeOutputFolders } from './output-paths.ts'
 import { forbiddenPortError } from './privileged-ports.ts'
-import { CHECK_PASSED, type CheckRequest, identityOf, TAKES_SIGNAL } from './restart-request.ts'
+import { CHECK_PASSED, type CheckRequest, identityOf } from './restart-request.ts'
 import { facilityNumber } from './syslog.ts'
 import { makeWatchManager } from './watch-manager.ts'
 
@@ -45,7 +45,7 @@ export async function runCheck(io: Io, load: (given: CheckRequest['given']) => R
   } catch (error) {
     return fail(io, `the installed version could not take over: ${host.log.secrets.redact(messageOf(error))}`)
   }
-  io.out(`${CHECK_PASSED}\n${TAKES_SIGNAL}`)
+  io.out(CHECK_PASSED)
   return 0
 }
 

@@ -8,10 +8,11 @@ import { encodeHandover } from '../../host/process/handover-encoding.ts'
 import { RESTART_CHECK_MS } from '../../model/cluster/restart.ts'
 
 const REASON_CHARS_MAX = 2_000
-/** The output of a check that has passed. An exit code alone would also accept an empty file. */
-export const CHECK_PASSED = 'ready to take over'
-/** A further line of that output, which version 0.5.0 lacks: the program acts on a signal that is handed over. */
-export const TAKES_SIGNAL = 'takes a signal'
+/**
+ * The output of a check that has passed. An exit code alone would also accept an empty file. The previous release reads
+ * both lines.
+ */
+export const CHECK_PASSED = 'ready to take over\ntakes a signal'
 
 /** The standard input of the check. */
 export interface CheckRequest {
@@ -36,14 +37,14 @@ export function identityOf(config: RuntimeConfig, nodeId: unknown): Record<strin
   }
 }
 
-/** Resolves with what the program supports. Rejects with the reason if the check fails. */
+/** Rejects with the reason if the check fails. */
 export function requestCheck(
   program: string,
   args: string[],
   config: RuntimeConfig,
   { nodeId, given }: Pick<CheckRequest, 'given'> & { nodeId: string },
   signal: AbortSignal,
-): Promise<{ takesSignal: boolean }> {
+): Promise<void> {
   const request: CheckRequest = {
     format: HANDOVER_FORMAT,
     identity: identityOf(config, nodeId),
@@ -54,14 +55,14 @@ export function requestCheck(
     const options = { timeout: RESTART_CHECK_MS, killSignal: 'SIGKILL', signal } as const
     const child = execFile(program, args, options, (error, stdout, stderr) => {
       const fail = (reason: string) => reject(new Error(reason))
-      if (error === null && stdout.includes(CHECK_PASSED)) resolve({ takesSignal: stdout.includes(TAKES_SIGNAL) })
+      if (error === null && stdout.includes(CHECK_PASSED)) resolve()
       else if (typeof error?.code === 'string') fail(`cannot run ${program}: ${systemErrorMessage(error)}`)
       else if (error?.killed) fail(`${program} did not check the configuration within ${RESTART_CHECK_MS / 1000}s`)
       else if (stderr.trim() !== '' && !/not defined: -check-restart/.test(stderr))
         fail(stderr.trim().slice(0, REASON_CHARS_MAX))
       else
         fail(
-          `${program} is not a version that can take over a running agent: stop the agent and start it instead, as "consul help reference/upgrade-notes going-back-to-040" describes`,
+          `${program} is not a version that can take over a running agent: stop the agent and start it instead, as "consul help guides/upgrade without-consul-restart" describes`,
         )
     })
     child.stdin?.on('error', () => {}).end(encodeHandover(request))

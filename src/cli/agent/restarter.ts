@@ -28,7 +28,6 @@ export class ProcessRestarter implements Restarter {
   #exec: ((lastState: CarriedState) => void) | undefined
   #isCancelled = false
   /** Whether the installed program acts on `#signal`. */
-  #takesSignal = false
   #signal: Signal | undefined
 
   /** @param argv the arguments of `consul agent` */
@@ -50,7 +49,7 @@ export class ProcessRestarter implements Restarter {
     const [program, args] = this.#command
     const { requestCheck } = await import('./restart-request.ts')
     const checkArgs = [...args, 'agent', CHECK_FLAG, ...this.#argv]
-    this.#takesSignal = (await requestCheck(program, checkArgs, this.#config, running, signal)).takesSignal
+    await requestCheck(program, checkArgs, this.#config, running, signal)
   }
 
   warnings(): Promise<string[]> {
@@ -72,7 +71,7 @@ export class ProcessRestarter implements Restarter {
    * @returns whether the signal is left to the next program
    */
   onStopSignal(signal: Signal, causesLeave: boolean): boolean {
-    if (causesLeave && this.isRestarting && this.#takesSignal && this.#signal === undefined) this.#signal = signal
+    if (causesLeave && this.isRestarting && this.#signal === undefined) this.#signal = signal
     else this.#isCancelled = true
     return !this.#isCancelled
   }

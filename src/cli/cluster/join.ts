@@ -102,10 +102,9 @@ async function requestGrant(
   claim: NodeClaim,
   token: JoinTokenParts,
 ): Promise<{ grant: Grant; cluster: VerifiedCluster; warnings: string[] }> {
-  const { Datacenter, PrimaryDatacenter, Domain, calls, address } = cluster
+  const { Datacenter, PrimaryDatacenter: primary, Domain, calls, address } = cluster
   const Home = token.datacenters?.home ?? Datacenter
-  // A server of 0.4.0 names no primary, since it is in it.
-  const primary = PrimaryDatacenter || Datacenter
+  if (!primary) throw new Error(`the server at ${address} runs an outdated release: upgrade the cluster first`)
   machine.expect({ datacenter: Home, primary_datacenter: primary, domain: Domain })
   machine.suggest({ datacenter: Home })
   const config = machine.config()
@@ -132,7 +131,7 @@ async function stateOf(machine: Machine, claim: NodeClaim, grant: Grant): Promis
 
 async function addPrimary(machine: Machine, { PrimaryDatacenter, WANServers }: Grant, addressesOf: AddressesOf) {
   const { datacenter, server, connect } = machine.config()
-  if (PrimaryDatacenter === '' || PrimaryDatacenter === datacenter) return
+  if (PrimaryDatacenter === datacenter) return
   machine.require({ primary_datacenter: PrimaryDatacenter })
   if (!server || connect.gatewayFederation !== undefined) return
   const primaries = WANServers.filter(({ Datacenter }) => Datacenter === PrimaryDatacenter)

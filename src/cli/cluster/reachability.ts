@@ -37,8 +37,7 @@ export class Reachability {
   }
 
   /**
-   * Tests the server that has just responded, before the join token is used. A server of 0.5.0 does not tell its
-   * addresses yet, so only `checkGrant` covers it.
+   * Tests the server that has just responded, before the join token is used.
    * @returns warnings
    * @throws UnusableServer
    */

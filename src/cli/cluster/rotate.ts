@@ -5,12 +5,8 @@ import type { Enrollment } from '../../api/endpoints/enrollment.ts'
 import { ApiError } from '../../api/transport/client.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS, NANOS_PER_SECOND } from '../../base/text/units.ts'
-import {
-  lacksNodeKeys,
-  type RotationKind,
-  type RotationProgress,
-  type RotationStep,
-} from '../../model/cluster/enrollment.ts'
+import type { RotationKind, RotationProgress, RotationStep } from '../../model/cluster/enrollment.ts'
+import { isOutdated } from '../../model/cluster/release.ts'
 import { kindFromText } from '../../model/errors.ts'
 import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
@@ -68,10 +64,9 @@ It exits with 2 if it has gone on without another datacenter.`,
     if (problem !== undefined) return fail(io, problem)
     const timeoutMs = (flags.timeout ?? 60 * NANOS_PER_SECOND) / NANOS_PER_MS
     return withAgent(io, flags, 'Error rotating', async ({ agent, enrollment }) => {
-      // Such a server drops the count of them from the responses that it forwards.
       const members = await agent.members().catch(() => [])
-      if (members.some(({ Tags: tags }) => tags.role === 'consul' && lacksNodeKeys({ tags })))
-        io.err("==> Warning: a server runs an earlier release, which shuts out no copy of a machine's files.")
+      if (members.some(({ Tags }) => isOutdated(Tags)))
+        io.err("==> Warning: an agent runs an outdated release, which may shut out no copy of a machine's files.")
       const confirmation = leaked ? await enrollment.confirm({ Codes: [...args], Exclusive: true }) : undefined
       if (confirmation !== undefined) reportConfirmation(io, confirmation)
       try {

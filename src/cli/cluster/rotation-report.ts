@@ -20,7 +20,7 @@ export function reportEnd(
   end: RotationProgress,
   skipped: RotationProgress | undefined,
 ): number {
-  const { Absent = [], AbsentCount = 0, WithoutNodeKeys = 0, RemovedWithCAKey = [] } = end
+  const { Absent = [], AbsentCount = 0, RemovedWithCAKey = [] } = end
   const secret = kind === 'ca' ? 'CA' : 'gossip key'
   const missed = skipped === undefined ? [end] : [skipped, end]
   const names = [...new Set(missed.flatMap(({ Lagging }) => Lagging.map(({ Node }) => Node)))]
@@ -34,8 +34,6 @@ export function reportEnd(
         `    Not running, and so still with the old one: ${someOf(Absent, AbsentCount)}. Remove those that will not return.`,
       ),
     )
-  if (WithoutNodeKeys > 0)
-    io.out(`    ${WithoutNodeKeys} of the agents run an earlier release, which shuts out no copy of a machine's files.`)
   if (kind === 'ca')
     io.out(
       '    Copies of ca.pem still verify the servers, until the old CA expires. Replace them if its key has leaked.',

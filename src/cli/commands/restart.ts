@@ -4,6 +4,7 @@ import { pause } from '../../api/transport/retry.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { type Millis, NANOS_PER_MS } from '../../base/text/units.ts'
 import { setTimeout } from '../../base/time/timers.ts'
+import { isOutdatedVersion, OUTDATED_REMEDY } from '../../model/cluster/release.ts'
 import { EXEC_JOB_VARIABLE, RESTART_TIMEOUT_MS, type RestartStatus } from '../../model/cluster/restart.ts'
 import { agentClient, withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
@@ -47,13 +48,17 @@ A server restarts only when the cluster can spare it, and servers take turns, so
 }
 
 async function requestRestart(io: Io, consul: Consul, force: boolean, waitMs: Millis): Promise<RestartStatus> {
+  // If this read fails, so does the request, with the error to show.
+  const { Version } = await consul.agent.restartStatus().catch(() => ({ Version: undefined }))
+  if (isOutdatedVersion(Version))
+    throw new Error(`the agent runs Proconsul ${Version}, which is too old for a rolling upgrade. ${OUTDATED_REMEDY}`)
   const done = new AbortController()
   void showProgress(io, consul, done.signal)
   try {
     return await consul.agent.restart({ force, safeWithinMs: waitMs, fromJob: Boolean(io.env[EXEC_JOB_VARIABLE]) })
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== 404) throw error
-    throw new Error('the running agent is Consul, or Proconsul 0.4.0 or earlier: follow the upgrade or migration guide')
+    throw new Error('the running agent is Consul, or an outdated Proconsul: follow the migration or upgrade guide')
   } finally {
     done.abort()
   }

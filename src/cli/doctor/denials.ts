@@ -21,13 +21,13 @@ type Report = Pick<AgentReport, 'Node' | 'Time' | 'Denials' | 'Log'>
 export const isRecent = ({ ageMs }: Denial): boolean => ageMs < RECENT_MINUTES * 60_000
 
 /**
- * The latest first. The log has the latest refused registration too, which stands in where an earlier release has no
- * record, or the record withholds the service's name from this token.
+ * The latest first. The log has the latest refused registration too, which stands in where the record
+ * withholds the service's name from this token.
  */
 export function denialsOf({ Node, Time, Denials, Log }: Report): Denial[] {
-  const recorded = (Denials ?? []).map((each) => ({ ...each, ageMs: Math.max(0, Time - Date.parse(each.LastTime)) }))
+  const recorded = Denials.map((each) => ({ ...each, ageMs: Math.max(0, Time - Date.parse(each.LastTime)) }))
   const isNameless = (denial: Denial) => refusedService(denial) === WITHHELD
-  if (Denials !== undefined && !recorded.some(isNameless)) return recorded
+  if (!recorded.some(isNameless)) return recorded
   const logged = Log.flatMap((each) => loggedRegistration(Node, each) ?? [])
   return logged.length === 0 ? recorded : [...logged, ...recorded.filter((each) => !isNameless(each))]
 }

@@ -9,7 +9,7 @@ export function descriptorShortage({
   Files,
   Links,
 }: AgentReport): { isExhausted: boolean; evidence: string } | undefined {
-  // An agent of 0.5.0 or earlier that has none left reports only errors.
+  // Its test of a link may have met the limit, whatever it counted afterwards.
   const failure = Links.flatMap(({ Rpc, GossipTcp }) => [Rpc, GossipTcp]).find(isDescriptorError)
   if (failure !== undefined) return { isExhausted: true, evidence: failure }
   if (Files === undefined) return undefined

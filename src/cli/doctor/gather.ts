@@ -6,6 +6,8 @@ import { ApiError, type Consul, type RequestOptions } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { emptyNameRules, unknownRuleWords } from '../../model/acl/rule-words.ts'
+import type { AgentReport } from '../../model/cluster/diagnostics.ts'
+import { isOutdatedVersion } from '../../model/cluster/release.ts'
 import { errorFromText } from '../../model/errors.ts'
 import type { Clock } from './clock.ts'
 import type { AgentSelf, Examined, Facts } from './facts.ts'
@@ -135,7 +137,13 @@ export async function gatherAgain(consul: Consul, facts: Facts, signal: AbortSig
   return { ...facts, ...catalog, agents, members, wanMembers, raft, registered: registered ?? facts.registered }
 }
 
-/** Whether a server's report is missing because it runs Consul or an early release. */
+/** An outdated agent's report lacks fields that the checks read, so it counts as none, as with Consul. */
+export const isOutdatedReport = ({ Self }: AgentReport): boolean =>
+  isOutdatedVersion((Self as Partial<AgentSelf>).Stats?.build?.proconsul)
+
+const OUTDATED = 'it runs an outdated release'
+
+/** Whether a server's report is missing because it runs Consul or an outdated release. */
 export const isNeverReported = (reason: string): boolean => reason.includes('does not report on itself')
 
 async function examineAgents(
@@ -148,16 +156,23 @@ async function examineAgents(
   const subject = "the agents' tokens, ports, clocks, certificates, disks and memory"
   const found = await reads.attempt(subject, 'agent:read', consul.agent.diagnostics(options))
   if (found === undefined) return { agents: [own] }
+  if (isOutdatedReport(found.Agent)) {
+    reads.skipped(subject, OUTDATED)
+    return { agents: [own] }
+  }
   if (found.Agent.Configuration === undefined)
-    reads.skipped("the agent's own configuration files", 'it runs an earlier release, or has not read them in time')
+    reads.skipped("the agent's own configuration files", 'it has not read them in time')
   const servers = found.Servers.flatMap(({ Node, Report, Error: reason }): Examined | [] => {
     // Another server has taken its address.
     if (Report !== undefined && Report.Node !== Node) return []
-    if (Report !== undefined) return { ...(Report.Self as unknown as AgentSelf), name: Node, report: Report }
+    const isOutdated = Report !== undefined && isOutdatedReport(Report)
+    if (Report !== undefined && !isOutdated)
+      return { ...(Report.Self as unknown as AgentSelf), name: Node, report: Report }
     const subject = `the tokens, clock, certificates, disk and memory of ${Node}`
     // The checks of the links judge a server that is down, which may have been replaced long ago.
     const isDown = found.Agent.Links.some((link) => link.Node === Node && link.Rpc + link.GossipUdp !== '')
-    if (isDown || isNeverReported(reason)) reads.skipped(subject, oneLine(reason))
+    if (isOutdated) reads.skipped(subject, OUTDATED)
+    else if (isDown || isNeverReported(reason)) reads.skipped(subject, oneLine(reason))
     else reads.failed(subject, errorFromText(reason), 'agent:read')
     return []
   })

@@ -7,6 +7,7 @@ import { serveRequests } from '../../base/requests.ts'
 import { explain } from '../../core/dns/explain/explain.ts'
 import type { Reader, Scene } from '../../core/dns/explain/scene.ts'
 import { DEFAULT_ZONE } from '../../core/dns/zone.ts'
+import { type AclDenial, WITHHELD } from '../../model/acl/denials.ts'
 import { NO_EVENT, publicEvent } from '../../model/catalog/history.ts'
 import { fakeBackend, fakeCatalog } from '../../serve/dns-catalog.testing.ts'
 import { DnsReads } from '../../serve/dns-reads.ts'
@@ -185,7 +186,7 @@ test('a node that has returned without its instance has lost its registrations',
   assert.equal(summaryWith('n1'), 'web on N9 was deregistered.')
 })
 
-test('a refused registration in the log of an earlier release is the cause of that missing service only', async () => {
+test('a refused registration whose name only the log has is the cause of that missing service only', async () => {
   const { Explanation } = await explainWeb([], [])
   const checksAfter = (url: string, service: string, registeredAgoMs?: number) => {
     const Fields = {
@@ -193,11 +194,16 @@ test('a refused registration in the log of an earlier release is the cause of th
       url,
       error: `Permission denied: anonymous token lacks permission 'service:write' on "${service}"`,
     }
-    const log = [{ Level: 'error', Logger: 'agent.http', Message: 'Request error', Fields, Count: 1, AgeMs: 5000 }]
+    const Series = { Count: 1, SpanMs: 0, LongestPauseMs: 0 }
+    const Log = [{ Level: 'error', Logger: 'http', Message: 'Request error', Fields, Count: 1, AgeMs: 5000, Series }]
+    const nameless = {
+      Operation: 'PUT /v1/agent/service/register',
+      Missing: [{ Resource: 'service', Access: 'write', Name: WITHHELD }],
+    } as AclDenial
     return withRefusals(
       findingsOf(Explanation),
       Explanation,
-      denialsOf({ Node: 'agent', Time: 0, Log: log }),
+      denialsOf({ Node: 'agent', Time: 0, Log, Denials: [nameless] }),
       registeredAgoMs,
     ).map(({ Check }) => Check)
   }

@@ -153,8 +153,6 @@ export interface Plan {
   dropIn: string
   /** Other units that run Consul from the same executable, and must go on doing so. */
   sharingUnits: string[]
-  /** Always empty. Release 0.6.0 needs the field to read the record. */
-  boundUnits: string[]
   warnings: string[]
 }
 

@@ -229,7 +229,6 @@ function planFor(subject: Subject): Plan {
       needsPortCapability: bindsLowPort || running?.hasFileCapability === true,
     }),
     sharingUnits: sharingUnitsOf(subject),
-    boundUnits: [],
     warnings: warningsFor(subject).filter((warning) => typeof warning === 'string'),
   }
 }

@@ -98,13 +98,10 @@ test("the settings file gets any directory, and keeps the operator's lines", () 
   for (const name of randomWords(3)) {
     const path = `/${name.replaceAll(/[\n\r]/g, '')}`
     const settings = withDataDir('MINE=1', path, false)
-    const { PROCONSUL_ARGS = `-data-dir=${path}`, ...others } = parseEnvironmentFile(settings)
-    assert.deepEqual(others, { MINE: '1', PROCONSUL_DATA_DIR: path })
-    assert.equal(PROCONSUL_ARGS, `-data-dir=${path}`)
+    assert.deepEqual(parseEnvironmentFile(settings), { MINE: '1', PROCONSUL_DATA_DIR: path })
     assert.equal(withoutDataDir(settings), 'MINE=1\n')
   }
   assert.equal(withDataDir('PROCONSUL_ARGS=-data-dir=/a\n', '/b', true), 'PROCONSUL_ARGS=-data-dir=/b\n')
-  assert.match(withDataDir('', '/b', false), /^PROCONSUL_ARGS=-data-dir=\/b$/m)
   const withFlags = withDataDir('PROCONSUL_ARGS="-data-dir=/a -ui"\n', '/b', true)
   assert.deepEqual(parseEnvironmentFile(withFlags), { PROCONSUL_ARGS: '-ui', PROCONSUL_DATA_DIR: '/b' })
 })

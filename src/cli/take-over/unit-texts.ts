@@ -131,16 +131,12 @@ export function withoutDataDir(settings: string): string {
     .replaceAll(/^PROCONSUL_ARGS=$\n?/gm, '')
 }
 
-/**
- * The packaged unit passes `PROCONSUL_ARGS` to the agent. Any other needs the variable, but is replaced by the packaged
- * one in a downgrade to 0.5.0, which knows only the flag.
- */
+/** The packaged unit passes `PROCONSUL_ARGS` to the agent. Any other needs the variable. */
 export function withDataDir(settings: string, dataDir: string, isPackagedUnit: boolean): string {
   const rest = withoutDataDir(settings)
-  const asFlag = !/^PROCONSUL_ARGS=/m.test(rest) && /^[\w/.-]+$/.test(dataDir)
+  const asFlag = isPackagedUnit && !/^PROCONSUL_ARGS=/m.test(rest) && /^[\w/.-]+$/.test(dataDir)
   return lines(
     rest !== '' && rest.replace(/\n$/, ''),
-    asFlag && `PROCONSUL_ARGS=-data-dir=${dataDir}`,
-    !(asFlag && isPackagedUnit) && `${DATA_DIR_VARIABLE}="${dataDir.replaceAll(/["\\`$]/g, '\\$&')}"`,
+    asFlag ? `PROCONSUL_ARGS=-data-dir=${dataDir}` : `${DATA_DIR_VARIABLE}="${dataDir.replaceAll(/["\\`$]/g, '\\$&')}"`,
   )
 }

@@ -3,7 +3,6 @@
  * and a client agent's choice. Every requested join passes through here, since it may meet another cluster.
  */
 import { dropOldest } from '../../base/data/recent.ts'
-import type { Millis } from '../../base/text/units.ts'
 import { CLUSTER_TAG } from '../../model/cluster/identity.ts'
 import { AddressWatch } from './address-watch.ts'
 import { ClusterBoundary, clusterOf } from './boundary.ts'
@@ -17,8 +16,6 @@ import type { JoinOrigin, SerfEffect, SerfOptions } from './serf-messages.ts'
 import { ServerSearch } from './server-search.ts'
 import { Sightings } from './sightings.ts'
 
-/** A few round trips. */
-const FOLLOWING_MS: Millis = 1_000
 const ADDRESSED_MAX = 16_384
 
 export interface AffiliationOptions {
@@ -113,13 +110,9 @@ export class Affiliation {
     }
     const onRefusal: JoinRequest['onRefusal'] = (from, other) => isConfigured && choice?.onRefusal(request, from, other)
     joiner.join({ ...request, onRefusal }, (joined, error, outcome) => {
-      const repeat = (pauseMs: Millis) => list.timers.after(pauseMs, () => joiner.join(request, done))
-      // A stranded client agent of release 0.5.0 refuses first, and may follow once it has heard of this cluster.
-      const mayFollow = outcome.accepted === 0 && outcome.refusals.some(({ servers }) => servers.length === 0)
       const conclude = (verdict: JoinVerdict) => {
-        if (verdict === 'changed') repeat(0)
+        if (verdict === 'changed') list.timers.after(0, () => joiner.join(request, done))
         else if (verdict === 'stayed') done(Math.max(joined, 1), '')
-        else if (mayFollow) repeat(FOLLOWING_MS)
         else done(joined, error)
       }
       if (choice === undefined) conclude('none')

@@ -1,5 +1,5 @@
 /** Decides from a member's tags whether it supports a feature of later Consul versions (model/features.ts). */
-import { FEATURE_TAG, FEATURES, type Feature, type FeatureInfo } from '../../model/features.ts'
+import { FEATURE_TAG, FEATURES, type Feature, type FeatureInfo, PREVIOUS_LEVEL } from '../../model/features.ts'
 import { LOG_TAG } from './log-format.ts'
 import { isServer } from './pools.ts'
 import type { SerfMember } from './roster.ts'
@@ -9,8 +9,8 @@ export type TaggedMember = Pick<SerfMember, 'name' | 'tags' | 'status'>
 /** Whether the member is a server without the feature. Failed servers count, since they may come back. */
 export function lacksFeature({ tags, status }: TaggedMember, feature: Feature): boolean {
   if (status === 'left' || !isServer(tags)) return false
-  const { level, consul }: FeatureInfo = FEATURES[feature]
-  if (level === undefined) return false
+  const { level, consul, isUngated }: FeatureInfo = FEATURES[feature]
+  if (isUngated) return false
   if (tags[LOG_TAG] !== undefined) return !hasFeatureLevel({ tags }, level)
   if (consul === undefined) return true
   const [major = 0, minor = 0] = (tags.build ?? '').split('.').map(Number)
@@ -22,11 +22,12 @@ export function lacksFeature({ tags, status }: TaggedMember, feature: Feature): 
  * since our streams do not carry the later fields of config entries.
  */
 export function lacksProxyFeature({ tags, status }: TaggedMember, feature: Feature): boolean {
-  const { level = 0, configuresProxies }: FeatureInfo = FEATURES[feature]
+  const { level, configuresProxies }: FeatureInfo = FEATURES[feature]
   return configuresProxies === true && status === 'alive' && !isServer(tags) && !hasFeatureLevel({ tags }, level)
 }
 
-export function hasFeatureLevel({ tags }: Pick<TaggedMember, 'tags'>, level: number): boolean {
+/** Without a level: whether it runs the previous release or a later one, and neither Consul nor an outdated release. */
+export function hasFeatureLevel({ tags }: Pick<TaggedMember, 'tags'>, level = PREVIOUS_LEVEL): boolean {
   return Number(tags[FEATURE_TAG]) >= level
 }
 

@@ -7,8 +7,7 @@ const FIRST_MAX = 2 ** 31
 
 /**
  * Counts seconds, so that a restarted node outranks whatever the pool remembers of its earlier runs, even without its
- * data directory. Members of 0.4.0 depend on that: they never ask a node that has left for a higher number. All others
- * do, so with them a wrong clock only costs a refutation.
+ * data directory. A wrong clock only costs a refutation.
  */
 export function firstIncarnation(date: WallMs): number {
   return Math.min(Math.max(1, Math.floor((date - EPOCH) / 1000)), FIRST_MAX)

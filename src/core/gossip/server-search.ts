@@ -84,7 +84,7 @@ export class ServerSearch {
     }
   }
 
-  /** A server that was rolled back to Consul or to release 0.4.0 has no cluster ID. */
+  /** A server that was rolled back to Consul has no cluster ID. */
   #isOlderServer(address: GossipAddress): boolean {
     const unidentified = this.#options.roster.servers().filter((server) => !isGone(server) && clusterOf(server) === '')
     return unidentified.some((server) => sameAddress(targetOfMember(server), address))

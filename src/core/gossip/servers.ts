@@ -15,7 +15,7 @@ import { type Random, shuffle } from '../../base/random.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Coordinate, DatacenterMap } from '../../model/catalog/coordinate.ts'
 import { DATA_TAG } from '../../model/cluster/identity.ts'
-import { EXACT_WATCHES_LEVEL, FEATURE_TAG, QUEUE_NOTICES_LEVEL } from '../../model/features.ts'
+import { FEATURE_TAG, PREVIOUS_LEVEL } from '../../model/features.ts'
 import { distanceSeconds } from './coordinate.ts'
 import { LOG_TAG } from './log-format.ts'
 import { isServer } from './pools.ts'
@@ -198,8 +198,7 @@ export function serverInfo({ name, addr, tags, status }: SerfMember): ServerInfo
     ...(tags[DATA_TAG] !== undefined && { dataId: tags[DATA_TAG] }),
     ...(tags[RESTARTING_TAG] !== undefined && { restarting: true }),
     ...(tags[LOG_TAG] !== undefined && { proconsul: true }),
-    ...(Number(tags[FEATURE_TAG]) >= EXACT_WATCHES_LEVEL && { exactWatches: true }),
-    ...(Number(tags[FEATURE_TAG]) >= QUEUE_NOTICES_LEVEL && { sendsNotices: true }),
+    ...(Number(tags[FEATURE_TAG]) >= PREVIOUS_LEVEL && { exactWatches: true, sendsNotices: true }),
   }
 }
 

@@ -9,7 +9,7 @@ const [OWN, FOREIGN, DATA, DRAWN] = ['a', 'b', 'c', 'd'].map((digit) => digit.re
   string,
   string,
 ]
-const CURRENT = { proconsul_ft: '10' }
+const CURRENT = { proconsul_ft: '13' }
 const RESTORED = { ClusterID: FOREIGN, DataID: DATA, Servers: ['x'] }
 
 function decide(facts: Partial<IdentityFacts>, others: Record<string, Record<string, string>> = { s2: CURRENT }) {
@@ -25,7 +25,7 @@ test('a new cluster draws both IDs', () => {
 })
 
 test('only the data ID is drawn while a peer is unknown, or runs an earlier release or Consul', () => {
-  for (const others of [{}, { s2: { proconsul_ft: '9' } }, { s2: {} }] as Parameters<typeof decide>[1][])
+  for (const others of [{}, { s2: { proconsul_ft: '12' } }, { s2: {} }] as Parameters<typeof decide>[1][])
     assert.deepEqual(decide({}, others), { id: '', record: { ClusterID: '', DataID: DRAWN, Servers: [] } })
 })
 

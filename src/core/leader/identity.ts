@@ -3,7 +3,6 @@
  * each other, so a leader draws one only if no server can have one already (docs/internals/cluster-identity.md).
  */
 import { CLUSTER_TAG, type IdentityRecord, parseId } from '../../model/cluster/identity.ts'
-import { IDENTITY_LEVEL } from '../../model/features.ts'
 import { hasFeatureLevel } from '../gossip/feature-support.ts'
 
 export interface IdentityFacts {
@@ -34,8 +33,7 @@ function findClusterId({ recorded, peers, gossiped }: IdentityFacts, draw: () =>
   const announced = ofPeers.map((tags) => parseId(tags[CLUSTER_TAG])).find((id) => id !== '')
   if (announced !== undefined) return announced
   // A server that is unknown, or runs an older version now, may have an ID on its disk.
-  const haveAllAnswered =
-    ofPeers.length === peers.length && ofPeers.every((tags) => hasFeatureLevel({ tags }, IDENTITY_LEVEL))
+  const haveAllAnswered = ofPeers.length === peers.length && ofPeers.every((tags) => hasFeatureLevel({ tags }))
   if (!haveAllAnswered) return ''
   // A record that names none of our servers came with another cluster's snapshot.
   const isOwnRecord = recorded.Servers.some((id) => gossiped.has(id))

@@ -72,7 +72,7 @@ export function decideOutcome(situation: Situation): Outcome {
 /** What an agent says of every instance until its first sync or report. */
 export const AT_START: Reported = { registration: 'held', isInMaintenance: false, role: 'held', health: 'unchecked' }
 
-/** @param checkIds the node's own checks in the catalog. Without any, an agent of 0.6.0 means one that is not there. */
+/** @param checkIds the node's own checks in the catalog. Without any, there is none that could fail. */
 export function nodeReportedOf(
   report: UnsyncedReport,
   checkIds: readonly string[],

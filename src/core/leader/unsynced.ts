@@ -14,7 +14,6 @@ import {
 } from '../../model/catalog/health.ts'
 import {
   causesOf,
-  LOST_TAG,
   UNSYNCED_KINDS,
   UNSYNCED_PREFIXES,
   type UnsyncedKind,
@@ -42,7 +41,7 @@ const REVIEW_MS_MIN: Millis = 500
 const REASONS = {
   deregistered: ['excluded', 'The instance is deregistered'],
   maintenance: ['excluded', 'The instance is in maintenance'],
-  'lost-role': ['excluded', `${LOST_TAG} that names a role`],
+  'lost-role': ['excluded', 'The instance has lost a tag that names a role'],
   critical: ['failing', 'A check of the instance is critical'],
   unchecked: ['failing', 'The instance has not been checked since its agent started'],
 } as const satisfies Record<Reason, [UnsyncedKind, string]>

@@ -19,7 +19,7 @@ import { readInteger, readObject, readObjects, readString } from './untrusted.ts
 const SOURCE = 'remote'
 
 /**
- * Consul and release 0.5.0 ignore the sources of further tags, and so register only the declared ones.
+ * Consul ignores the sources of further tags, and so registers only the declared ones.
  * @param service with only its declared tags
  * @param isRetagged its tags are newer than the catalog's, which `EnableTagOverride` would otherwise adopt
  */

@@ -154,7 +154,7 @@ export class UnsyncedAssessor {
     if (service === undefined) return
     yield statements.registered(id, service.Service)
     if (adoptsTags(state, service)) yield statements.tagsOverridden(id)
-    // A leader of 0.6.0 takes every tag for a role, so the ordinary ones that are lost count as held.
+    // The leader cannot always tell roles from other tags, so the ordinary ones that are lost count as held.
     const ordinary = this.#shownTags(id).filter((tag) => !isRole(state, service, tag))
     for (const tag of new Set([...this.#ownTags(service), ...ordinary.map(fold)])) yield statements.tagged(id, tag)
   }

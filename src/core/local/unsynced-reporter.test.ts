@@ -129,7 +129,7 @@ test('a failing instance that no token has ever registered causes no report', ()
   assert.equal(agent.local.cannotSync, false)
 })
 
-test('a lost version tag is not refuted, so that a leader of 0.6.0 leaves the instance too', () => {
+test('a lost version tag is not refuted, so that the leader leaves the instance', () => {
   const agent = synced()
   agent.request({ kind: 'register-service', registration: web({ service: service('web', { Tags: ['green'] }) }) })
   assert.equal(decodeUnsyncedReport(wait(agent, 20_000)[0])!.refutes(statements.tagged('web', 'blue')), false)

@@ -74,7 +74,6 @@ function txnUse({ KV, Check, Service: op }: TxnOp): FeatureUse | undefined {
   return op?.Verb === 'set' || op?.Verb === 'cas' ? serviceUse(op.Service) : undefined
 }
 
-/** An earlier Proconsul stores peerings, but does not run them while it leads. */
 const PEERING_USE: FeatureUse = { feature: 'cluster-peering' }
 const historyUse = (): FeatureUse => ({ feature: 'kv-history' })
 const AGENTLESS_USE: FeatureUse = { feature: 'agentless' }
@@ -159,7 +158,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   // Catalog checks may have a definition that nothing runs.
   agentless: {},
   'instance-selection': {},
-  'strict-tags': {},
   'feature-gates': {},
   'token-names': { 'acl-tokens': tokenUse, 'acl-auth-methods': authMethodUse },
   'session-checks': { checks: checkUse },
@@ -167,7 +165,6 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
     'system-metadata': ({ Key, Value }) =>
       Key === RANGES_KEY && Value !== JSON.stringify(DEFAULT_RANGES) ? { feature: 'virtual-ip-ranges' } : undefined,
   },
-  'lease-extension': {},
   'exactly-once': {},
   drains: { 'system-metadata': ({ Key }) => (Key.startsWith(DRAIN_PREFIX) ? DRAIN_USE : undefined) },
   'renewal-batches': {},

@@ -60,7 +60,7 @@ export interface AppendRequest {
   /** null for a heartbeat, which the wire format distinguishes from an empty append. */
   entries: Entry[] | null
   commit: Index
-  /** Absent from Consul and releases before 0.3.0. */
+  /** Absent from Consul. */
   status?: LeaderStatus
 }
 /** The times are those of the leader's clock. */
@@ -81,7 +81,7 @@ export interface FollowerReport extends DelayReport {
   mayLead: boolean
   /** The follower has recently handed leadership over, and asks not to get it back (handover.ts). */
   holdsOff: boolean
-  /** The longest lease for which the follower withholds its vote even if it restarts. Absent from release 0.3.0. */
+  /** The longest lease for which the follower withholds its vote even if it restarts. Without it, none. */
   leaseMs?: Millis | undefined
 }
 export interface AppendReply {
@@ -120,7 +120,7 @@ export interface PreVoteReply {
   type: 'pre-vote'
   term: Term
   granted: boolean
-  /** Set by the leader, from 0.3.0 on. */
+  /** Set by a Proconsul leader. */
   leading?: true
 }
 /** Sent during a leadership transfer to make the target start an election immediately. */

@@ -23,8 +23,6 @@ export const INFLIGHT_APPENDS_MAX = 32
 const FAR_BEHIND_APPENDS = 2 * INFLIGHT_APPENDS_MAX
 /** Stops heartbeats from piling up for a peer that hangs. */
 export const INFLIGHT_HEARTBEATS_MAX = 16
-/** The lease at the lowest `raft_multiplier`, 1. It is assumed for a follower whose report names no lease. */
-const LEASE_MS_MIN: Millis = 500
 const ROUND_TRIP_STEP_MS: Millis = 20
 /** Bounds the empty appends that a follower gets on request. Under frequent writes, the next entries do their job. */
 export const AWAITED_COMMIT_INTERVAL_MS: Millis = 10
@@ -82,7 +80,7 @@ export class Progress {
   unreachable = false
   /** The last heartbeat got no response. */
   missedHeartbeat = false
-  /** From the last response to a heartbeat. Absent for Consul and releases before 0.3.0. */
+  /** From the last response to a heartbeat. Absent for Consul. */
   report: FollowerReport | undefined
   /** How long the follower took to acknowledge the last request that advanced `match`. */
   appendMs: Millis = Number.POSITIVE_INFINITY
@@ -114,8 +112,7 @@ export class Progress {
    * such as Consul, promises nothing, since it may vote as soon as it has restarted.
    */
   promisedUntil(leaseMs: Millis): Instant {
-    const { report } = this
-    return this.ackedSentAt + (report === undefined ? 0 : Math.min(leaseMs, report.leaseMs ?? LEASE_MS_MIN))
+    return this.ackedSentAt + Math.min(leaseMs, this.report?.leaseMs ?? 0)
   }
 
   get heartbeatDueAt(): Instant {

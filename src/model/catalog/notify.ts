@@ -25,7 +25,7 @@ export interface Destination {
 
 /** Followed by a destination's name, it is the key of the system metadata with the index that has been delivered. */
 export const NOTIFY_CURSOR_PREFIX = 'proconsul-notify:'
-/** Followed by `NAME:PART`, it has what the receiver has heard. Release 0.4.0 deletes other keys under the first. */
+/** Followed by `NAME:PART`, it has what the receiver has heard. */
 export const NOTIFY_LEDGER_PREFIX = 'proconsul-notified:'
 
 export function idleStatus({ name: Name, format: Format }: Destination): Required<DestinationStatus> {

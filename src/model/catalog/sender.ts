@@ -2,11 +2,11 @@
  * Who has sent a registration. Its content cannot tell, since a script may copy all that an agent sends for its node.
  *
  * The sender is in the request's `ModifyIndex`, which servers of every version forward and log, and otherwise ignore.
- * Consul's would drop a new field, and those of release 0.6.0 would store it in the node.
+ * Consul's would drop a new field.
  */
 import type { RegisterRequest } from './catalog.ts'
 
-/** `unknown` is what agents of Consul and of release 0.6.0 send, both for themselves and for their HTTP clients. */
+/** `unknown` is what agents of Consul send, both for themselves and for their HTTP clients. */
 export type Sender = 'own-agent' | 'api-client' | 'unknown'
 
 /** No row has the index of `own-agent`, so a copied row cannot pass for it. */

@@ -13,9 +13,6 @@ export const UNSYNCED_PREFIXES = {
 export type UnsyncedKind = keyof typeof UNSYNCED_PREFIXES
 export const UNSYNCED_KINDS = ['failing', 'excluded'] as const
 
-/** How the output of the check for a lost role begins. An agent of 0.6.0 looks for it. */
-export const LOST_TAG = 'The instance has lost a tag'
-
 export function unsyncedCheckId(kind: UnsyncedKind, serviceId: string): string {
   return UNSYNCED_PREFIXES[kind] + serviceId
 }

@@ -66,8 +66,8 @@ export interface LoggedProblem {
   Fields: Record<string, string>
   Count: number
   AgeMs: Millis
-  /** The latest records that have followed each other within a few minutes. Absent up to 0.6.0. */
-  Series?: { Count: number; SpanMs: Millis; LongestPauseMs: Millis }
+  /** The latest records that have followed each other within a few minutes. */
+  Series: { Count: number; SpanMs: Millis; LongestPauseMs: Millis }
 }
 
 export interface OwnCertificate {
@@ -117,7 +117,7 @@ export interface AgentReport {
   /** Whether requests without a token may change ACLs, through the default or the anonymous token. */
   IsDefaultTokenPrivileged: boolean
   DeniedServices: DeniedService[]
-  /** The service IDs under which instances overwrite each other. Absent if there are none, and up to 0.5.0. */
+  /** The service IDs under which instances overwrite each other. Absent if there are none. */
   SharedIDs?: { ID: string; IsConfigured: boolean; Instances: RivalInstance[] }[]
   Certificates: OwnCertificate[]
   /** The file system of the data directory. Absent in dev mode. `Error` is set if it cannot be examined. */
@@ -129,22 +129,22 @@ export interface AgentReport {
   Files?: { Open: number; Max: number }
   /**
    * The gossip address that a server advertises, if no packet has arrived through it. Only the agent that was asked
-   * tests that, and for a brief report it waits only half a second. Absent up to 0.5.0.
+   * tests that, and for a brief report it waits only half a second.
    */
   UnreachedAddress?: { Address: string; Port: number }
-  /** The same for the WAN pool, which every server tests for a full report. Absent up to 0.6.0. */
+  /** The same for the WAN pool, which every server tests for a full report. */
   UnreachedWanAddress?: { Address: string; Port: number }
-  /** Absent in a brief report, from release 0.4.0, and if the files were not read in time. */
+  /** Absent in a brief report, and if the files were not read in time. */
   Configuration?: ConfigurationReport
-  /** The entries of `proconsul.instance_selection` in effect, by precedence. Absent if there are none, and up to 0.5.0. */
+  /** The entries of `proconsul.instance_selection` in effect, by precedence. Absent if there are none. */
   InstanceSelection?: SelectionPolicy[]
-  /** The datacenter's servers, the agent that asks, and members that are wrongly taken for gone. Absent from 0.4.0. */
+  /** The datacenter's servers, the agent that asks, and members that are wrongly taken for gone. */
   Members?: MemberView[]
   Links: LinkReport[]
   /** The warnings and errors of the last hour, newest first. */
   Log: LoggedProblem[]
-  /** Up to 200 rows of what ACLs have refused in the last hour, the latest first. Absent up to 0.6.0. */
-  Denials?: AclDenial[]
+  /** Up to 200 rows of what ACLs have refused in the last hour, the latest first. */
+  Denials: AclDenial[]
 }
 
 export interface ServerReport {

@@ -3,7 +3,6 @@
  * (docs/reference/enrollment.md). Consul does not have it.
  */
 import type { Millis, WallMs } from '../../base/text/units.ts'
-import { FEATURE_TAG, NODE_KEYS_LEVEL } from '../features.ts'
 import type { ToDatacenter, WriteRequest } from '../query.ts'
 
 export type NodeRole = 'server' | 'client'
@@ -17,10 +16,6 @@ export const CA_BACKDATING_MS: Millis = 3_600_000
 
 /** The gossip tag in which an enrolled agent reports the version of its `Trust`. */
 export const ENROLLMENT_TAG = 'proconsul_trust'
-
-/** Whether a member has enrolled, and runs a release without node keys. */
-export const lacksNodeKeys = ({ tags }: { tags: Readonly<Record<string, string>> }): boolean =>
-  tags[ENROLLMENT_TAG] !== undefined && Number(tags[FEATURE_TAG]) < NODE_KEYS_LEVEL
 
 /** What all agents must agree on. It has no secrets. The leader makes a new version for each step of a rotation. */
 export interface Trust {
@@ -75,7 +70,6 @@ export interface NodeClaim {
   Voucher: Voucher | null
 }
 
-/** Release 0.4.0 sends only the claim. */
 export interface NodeRequest extends NodeClaim {
   /** The node's datacenter, which may differ from that of the server that it calls. */
   Home?: string
@@ -155,7 +149,6 @@ export interface Grant extends TrustWithKeys {
   Servers: ServerAddresses[]
   /** Whether the server gossips with a majority of the servers. If not, its keys may be out of date. */
   IsConnected: boolean
-  /** This and the following fields are empty in a grant from 0.4.0. */
   PrimaryDatacenter: string
   /** The remaining fields are only for servers. */
   Ledger: Ledger | null
@@ -185,14 +178,13 @@ export interface RefreshResponse {
 /** What a joining machine needs to verify the servers. It must check one of the CAs against its token. */
 export interface ClusterDescription {
   Datacenter: string
-  /** Empty from a server of 0.4.0. */
-  PrimaryDatacenter?: string
+  PrimaryDatacenter: string
   Domain: string
   Roots: string[]
   Time: WallMs
   /** The RPC addresses of the servers of the datacenter that the request names, if that is another one. */
   Referrals: string[]
-  /** What the server advertises in each pool, and the caller's IP address as it sees it. Empty from 0.5.0. */
+  /** What the server advertises in each pool, and the caller's IP address as it sees it. */
   LAN?: Omit<ServerAddresses, 'Node'> | null
   WAN?: Omit<ServerAddresses, 'Node'> | null
   From?: string
@@ -273,8 +265,6 @@ export interface RotationProgress {
   /** At the end: the enrolled machines that are off, of which `Absent` names the first hundred. */
   AbsentCount?: number
   Absent?: string[]
-  /** The number of running agents whose release has no node keys, so that copies of their files keep working. */
-  WithoutNodeKeys?: number
   /** The removed servers that have the current CA's key, as DATACENTER/NODE; at most a hundred. */
   RemovedWithCAKey?: string[]
 }
@@ -346,9 +336,6 @@ export function nodeNameProblem(name: string): string | undefined {
   return 'a node name must start with a letter or digit, and consist of at most 128 letters, digits, dots, dashes and underscores'
 }
 
-/** Stands for the hash in a code that makes the node's credential suffice again. */
-export const ANY_KEY = 'any'
-
 /** A confirmation code names a node and the hash of a key that it has just drawn. It is no secret. */
 export interface NodeCode {
   datacenter: string
@@ -362,9 +349,9 @@ export const formatCode = ({ datacenter, node, role, keyHash }: NodeCode): strin
 
 export function parseCode(text: string): NodeCode | undefined {
   const [, datacenter = '', node = '', role, keyHash] =
-    /^([\w-]+)\/([\w.-]+)\/(server|client)\/([0-9a-f]{64}|any)$/.exec(text.trim()) ?? []
+    /^([\w-]+)\/([\w.-]+)\/(server|client)\/([0-9a-f]{64})$/.exec(text.trim()) ?? []
   return keyHash === undefined ? undefined : { datacenter, node, role: role as NodeRole, keyHash }
 }
 
 export const CONFIRM_REMEDY =
-  'if the machine is genuine, run consul cluster code on it, and pass the output to consul cluster confirm; if it runs 0.4.0, upgrade it first'
+  'if the machine is genuine, run consul cluster code on it, and pass the output to consul cluster confirm'

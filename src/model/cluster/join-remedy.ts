@@ -22,7 +22,7 @@ export const WITHOUT_SERVER = 'it has no live server'
 const REMEDIES: readonly [reason: string, remedy: string][] = [
   [
     WITHOUT_SERVER,
-    "a join does not collect an agent that runs an earlier release, or that has known this cluster while its own servers ran. If those are lost for good, run consul join at that agent, with the address of one of this cluster's servers",
+    "a join does not collect an agent that runs an outdated release, or that has known this cluster while its own servers ran. If those are lost for good, run consul join at that agent, with the address of one of this cluster's servers",
   ],
   [OTHER_CLUSTER, `two clusters cannot be merged: ${CONTACT_REMEDY}`],
   [

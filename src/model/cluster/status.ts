@@ -10,19 +10,19 @@ export interface ServerStats {
   LastIndex: Index
   /** Proconsul only: why the server cannot write its Raft log. */
   DiskError?: string | undefined
-  /** Proconsul only, after 0.3.0: why its connections to the leader fail, if a certificate is the cause. */
+  /** Proconsul only: why its connections to the leader fail, if a certificate is the cause. */
   CertificateError?: string | undefined
-  /** Proconsul only, from 0.3.0 on. */
+  /** Proconsul only. */
   Condition?: ServerCondition | undefined
-  /** Proconsul only, after 0.3.0. */
+  /** Proconsul only. */
   WatchAges?: WatchAges | undefined
-  /** Proconsul only, after 0.4.0: the seed that the server holds, or from which its cluster was founded. */
+  /** Proconsul only: the seed that the server holds, or from which its cluster was founded. */
   Seed?: string | undefined
-  /** Proconsul only, after 0.4.0: it claims the turn to restart, or has not recovered from its restart. */
+  /** Proconsul only: it claims the turn to restart, or has not recovered from its restart. */
   Restarting?: boolean | undefined
-  /** Proconsul only, after 0.5.0: its own Raft configuration does not have it as a voter. */
+  /** Proconsul only: its own Raft configuration does not have it as a voter. */
   NonVoter?: boolean | undefined
-  /** Proconsul only, after 0.6.0: the number of clients that wait for their TLS handshake. */
+  /** Proconsul only: the number of clients that wait for their TLS handshake. */
   WaitingHandshakes?: number | undefined
 }
 

@@ -111,41 +111,24 @@ export function grpcMethodAt(path: string): GrpcMethod | undefined {
   return (Object.keys(GRPC_METHODS) as GrpcMethod[]).find((method) => GRPC_METHODS[method].path === path)
 }
 
-/** Each query option's header in Consul, and the name that older Proconsul agents send and read instead. */
-const OPTION_HEADERS = {
-  Token: ['x-consul-token', 'token'],
-  MinQueryIndex: ['min-query-index', 'minqueryindex'],
-  MaxQueryTime: ['max-query-time', 'maxquerytime'],
-  AllowStale: ['allow-stale', 'allowstale'],
-  RequireConsistent: ['require-consistent', 'requireconsistent'],
-} as const
-
-type Option = keyof typeof OPTION_HEADERS
-
 export function optionHeaders(options: QueryOptions): Record<string, string> {
-  const values: Record<Option, string> = {
-    Token: options.Token ?? '',
-    MinQueryIndex: String(options.MinQueryIndex ?? 0),
-    MaxQueryTime: formatGoDuration(options.MaxQueryTime ?? 0),
-    AllowStale: String(options.AllowStale ?? false),
-    RequireConsistent: String(options.RequireConsistent ?? false),
+  return {
+    'x-consul-token': options.Token ?? '',
+    'min-query-index': String(options.MinQueryIndex ?? 0),
+    'max-query-time': formatGoDuration(options.MaxQueryTime ?? 0),
+    'allow-stale': String(options.AllowStale ?? false),
+    'require-consistent': String(options.RequireConsistent ?? false),
   }
-  return Object.fromEntries(
-    Object.entries(OPTION_HEADERS).flatMap(([option, names]) => names.map((name) => [name, values[option as Option]])),
-  )
 }
 
 export function optionsOf(headers: Headers): QueryOptions {
-  const header = (option: Option) => {
-    const [name, older] = OPTION_HEADERS[option]
-    return String(headers[name] ?? headers[older] ?? '')
-  }
+  const header = (name: string) => String(headers[name] ?? '')
   return {
-    Token: header('Token'),
-    MinQueryIndex: Number(header('MinQueryIndex')) || 0,
-    MaxQueryTime: parseGoDuration(header('MaxQueryTime')) ?? 0,
-    AllowStale: header('AllowStale') === 'true',
-    RequireConsistent: header('RequireConsistent') === 'true',
+    Token: header('x-consul-token'),
+    MinQueryIndex: Number(header('min-query-index')) || 0,
+    MaxQueryTime: parseGoDuration(header('max-query-time')) ?? 0,
+    AllowStale: header('allow-stale') === 'true',
+    RequireConsistent: header('require-consistent') === 'true',
   }
 }
 

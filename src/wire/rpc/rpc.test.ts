@@ -8,7 +8,7 @@ import { encodeErrorResponse, encodeResponse, ResponseReader } from './rpc.ts'
 
 const errorOf = (response: Uint8Array) => new ResponseReader().push(response)[0]!.header.Error
 
-test('a long error keeps both ends, and fits the 4 KiB that earlier versions read', () => {
+test('a long error keeps both ends, and fits in 4 KiB', () => {
   for (const char of ['k', '€', '😀', '\udcff']) {
     const response = encodeErrorResponse(2 ** 40, 'KVS.Apply', `Permission denied: "${char.repeat(5000)}" at the end`)
     assert.ok(response.length < 4096)

@@ -141,7 +141,7 @@ export function encodeErrorResponse(seq: number, method: string, error: string):
   })
 }
 
-/** Earlier versions drop the stream if a response's header exceeds 4 KiB. */
+/** An error may quote input of any size, which each hop would forward and log. */
 const ERROR_BYTES_MAX = 3900
 
 /** Omits the middle of a long error text, which is quoted input. Errors are recognized by the words around it. */

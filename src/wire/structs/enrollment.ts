@@ -113,7 +113,6 @@ export const rotationProgress = struct<model.RotationProgress>({
   LaggingDatacenters: texts,
   AbsentCount: int,
   Absent: texts,
-  WithoutNodeKeys: int,
   RemovedWithCAKey: texts,
 })
 

@@ -8,7 +8,6 @@ import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, missing, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const RULES = ['service', 'node', 'key'].map((resource) => `${resource}_prefix "" { policy = "read" }`).join('\n')
-const RELEASE_0_7_0 = '7f5b34d45'
 
 const OTHERS = {
   Consul: {
@@ -16,9 +15,9 @@ const OTHERS = {
     options: () => ({ kind: '1.16.4', settings: { disable_update_check: true } }) as const,
   },
   'release 0.7.0': {
-    skip: previousReleaseMissing(RELEASE_0_7_0),
+    skip: previousReleaseMissing(),
     options: (world: Secured) =>
-      ({ kind: 'ours', command: unpackPreviousRelease(join(world.folder, 'release'), RELEASE_0_7_0) }) as const,
+      ({ kind: 'ours', command: unpackPreviousRelease(join(world.folder, 'release')) }) as const,
   },
 }
 

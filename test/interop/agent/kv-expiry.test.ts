@@ -4,15 +4,8 @@ import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { connect, type KVPair } from '../../../src/api/index.ts'
 import { run } from '../../../src/cli/canned.suite.ts'
-import {
-  FEATURE_LEVEL_1_RELEASE,
-  previousReleaseMissing,
-  unpackPreviousRelease,
-} from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
-import { MANAGEMENT, missing, type SecuredAgent, type SecuredAgentOptions, secured } from '../../support/secured.ts'
-
-type Older = (folder: string) => Pick<SecuredAgentOptions, 'kind' | 'command'>
+import { MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const timeout = 400_000
 const clientOf = ({ ports }: SecuredAgent) => connect({ address: `http://127.0.0.1:${ports.http}`, token: MANAGEMENT })
@@ -54,14 +47,14 @@ async function startWithExpiringKeys(t: TestContext) {
   return { cluster, server, options, id }
 }
 
-async function joinsLaterAndLeads(t: TestContext, older: Older): Promise<void> {
+async function joinsLaterAndLeads(t: TestContext): Promise<void> {
   const { cluster, server, id } = await startWithExpiringKeys(t)
   const { kv } = clientOf(server)
   const autopilot = (ServerStabilizationTime: string) =>
     server.must('PUT', '/v1/operator/autopilot/configuration', { ServerStabilizationTime, CleanupDeadServers: false })
   // Until the second half, the older server does not vote, so that no election can interrupt a request.
   await autopilot('24h')
-  const old = await cluster.start({ ...older(cluster.folder), name: 'old', server: true, expect: 0, lan: [server] })
+  const old = await cluster.start({ kind: '1.16.4', name: 'old', server: true, expect: 0, lan: [server] })
   const agree = () =>
     cluster.until('both servers have the same entries', async () => {
       await old.must('GET', '/v1/status/leader')
@@ -109,20 +102,7 @@ async function joinsLaterAndLeads(t: TestContext, older: Older): Promise<void> {
   )
 }
 
-const previous: Older = (folder) => ({
-  kind: 'ours',
-  command: unpackPreviousRelease(join(folder, 'previous'), FEATURE_LEVEL_1_RELEASE),
-})
-
-test(
-  'a release without expiry joins later, and leads',
-  { skip: previousReleaseMissing(FEATURE_LEVEL_1_RELEASE), timeout },
-  (t) => joinsLaterAndLeads(t, previous),
-)
-
-test('Consul 1.16.4 joins later, and leads', { skip: missing('1.16.4'), timeout }, (t) =>
-  joinsLaterAndLeads(t, () => ({ kind: '1.16.4' })),
-)
+test('Consul 1.16.4 joins later, and leads', { skip: missing('1.16.4'), timeout }, joinsLaterAndLeads)
 
 test('Consul 1.16.4 restores our snapshot, with the keys but not their expiry', {
   skip: missing('1.16.4'),

@@ -6,11 +6,6 @@ import { after, before, suite, test } from 'node:test'
 import { openApi } from '../../../src/serve/http/openapi/openapi.ts'
 import { ROUTES } from '../../../src/serve/http/routes.ts'
 import { makeOpenApiValidator } from '../../support/openapi-responses.ts'
-import {
-  FEATURE_LEVEL_1_RELEASE,
-  previousReleaseMissing,
-  unpackPreviousRelease,
-} from '../../support/previous-release.ts'
 import { startWorkerServer } from '../../support/read-workers.ts'
 import { MANAGEMENT, missing, PATIENT_GOSSIP, type Secured, type SecuredAgent, secured } from '../../support/secured.ts'
 
@@ -200,102 +195,91 @@ test('worker threads have the same history', { timeout }, async (t) => {
   for (let request = 0; request < 4; request++) assert.equal((await server.fresh('GET', '/v1/kv/a?history')).body, body)
 })
 
-for (const [kind, skip] of [
-  ['1.16.4', missing('1.16.4')],
-  ['ours', previousReleaseMissing(FEATURE_LEVEL_1_RELEASE)],
-] as const) {
-  const product = kind === 'ours' ? 'the previous release' : `Consul ${kind}`
-
-  test(`${product} joins later, leads, and is upgraded`, { skip, timeout }, async (t) => {
-    const cluster = secured()
-    t.after(cluster.stop)
-    const ours = await startServer(cluster)
-    await deleteAndRestore(ours)
-    const older = await cluster.start({
-      kind,
-      name: 'older',
-      server: true,
-      expect: 0,
-      lan: [ours],
-      ...(kind === 'ours' && {
-        command: unpackPreviousRelease(join(cluster.folder, 'previous'), FEATURE_LEVEL_1_RELEASE),
-      }),
-      settings: { ...PATIENT_GOSSIP, raft_snapshot_threshold: 1, raft_snapshot_interval: '200ms' },
-    })
-    const servers = async () => {
-      type Servers = { Servers: { ID: string; Node: string; Voter: boolean; Leader: boolean }[] }
-      const { Servers } = await ours.must<Servers>('GET', '/v1/operator/raft/configuration')
-      return Object.fromEntries(Servers.map((server) => [server.Node, server]))
-    }
-    const lead = (name: string) =>
-      cluster.until(`${name} leads`, async () => {
-        const { ID, Voter, Leader } = (await servers())[name]!
-        if (Voter && !Leader) await ours.request('POST', `/v1/operator/raft/transfer-leader?id=${ID}`)
-        return Leader
-      })
-    await lead('older')
-    const all = (agent: SecuredAgent) => agent.must('GET', '/v1/kv/?recurse&stale')
-    await cluster.until('both have the same keys', async () => {
-      assert.deepEqual(await all(older), await all(ours))
-      return true
-    })
-    for (const [method, path] of [
-      ['GET', '/v1/kv/big/a?history&stale'],
-      ['PUT', '/v1/kv-restore/big/a?at=1'],
-    ] as const) {
-      assert.match((await ours.request(method, path)).body, /KV versions cannot be used yet: server "older" runs/)
-    }
-    await ours.agent.printed(/stored data uses KV versions/)
-    const term = async () =>
-      (await ours.must<{ Stats: { raft: { term: string } } }>('GET', '/v1/agent/self')).Stats.raft.term
-    let attempts = 0
-    await cluster.until('it has led a write', async () => {
-      const before = await term()
-      await lead('older')
-      await older.must('PUT', '/v1/kv/big/e', String(++attempts))
-      return (await term()) === before
-    })
-    const { ID } = (await servers()).older!
-
-    await older.agent.printed(/snapshot complete/)
-    await older.agent.kill()
-    // The previous release's snapshot has no history. Consul's directory cannot be opened, so its log is sent again.
-    const home = kind === 'ours' ? 'older-ours' : 'replaced'
-    const settings = { ...PATIENT_GOSSIP, node_id: ID }
-    const upgraded = await cluster.start({
-      kind: 'ours',
-      name: 'older',
-      server: true,
-      expect: 0,
-      lan: [ours],
-      after: older,
-      home,
-      settings,
-    })
-    await lead('ours')
-    await cluster.until('the upgraded server has the rules', async () => {
-      const { body } = await upgraded.request('GET', '/v1/kv-retention?stale')
-      return body.includes('"Versions":10')
-    })
-    await cluster.until(
-      'history can be used',
-      async () => (await ours.request('GET', '/v1/kv/big/a?history&stale')).status === 200,
-    )
-    const [unstamped] = await ours.must<[Version]>('GET', '/v1/kv/big/e?history&stale')
-    const [restored] = await ours.must<[Version]>('GET', '/v1/kv/big/a?history&stale')
-    assert.deepEqual([unstamped.Value, unstamped.Time, restored.Time !== null], [base64(String(attempts)), null, true])
-    const past = `/v1/kv/big/?recurse&stale&at=${restored.ModifyIndex}`
-    await cluster.until('the upgraded server has applied the log', async () => {
-      return (await upgraded.request('GET', '/v1/kv/big/e?stale')).status === 200
-    })
-    const [expected, found] = [await ours.request('GET', past), await upgraded.request('GET', past)]
-    assert.equal(expected.status, 200)
-    assert.ok(
-      found.status === 410 || found.body === expected.body,
-      'the upgraded server is exact, or says that it is not',
-    )
+test('Consul 1.16.4 joins later, leads, and is replaced', { skip: missing('1.16.4'), timeout }, async (t) => {
+  const cluster = secured()
+  t.after(cluster.stop)
+  const ours = await startServer(cluster)
+  await deleteAndRestore(ours)
+  const older = await cluster.start({
+    kind: '1.16.4',
+    name: 'older',
+    server: true,
+    expect: 0,
+    lan: [ours],
+    settings: { ...PATIENT_GOSSIP, raft_snapshot_threshold: 1, raft_snapshot_interval: '200ms' },
   })
-}
+  const servers = async () => {
+    type Servers = { Servers: { ID: string; Node: string; Voter: boolean; Leader: boolean }[] }
+    const { Servers } = await ours.must<Servers>('GET', '/v1/operator/raft/configuration')
+    return Object.fromEntries(Servers.map((server) => [server.Node, server]))
+  }
+  const lead = (name: string) =>
+    cluster.until(`${name} leads`, async () => {
+      const { ID, Voter, Leader } = (await servers())[name]!
+      if (Voter && !Leader) await ours.request('POST', `/v1/operator/raft/transfer-leader?id=${ID}`)
+      return Leader
+    })
+  await lead('older')
+  const all = (agent: SecuredAgent) => agent.must('GET', '/v1/kv/?recurse&stale')
+  await cluster.until('both have the same keys', async () => {
+    assert.deepEqual(await all(older), await all(ours))
+    return true
+  })
+  for (const [method, path] of [
+    ['GET', '/v1/kv/big/a?history&stale'],
+    ['PUT', '/v1/kv-restore/big/a?at=1'],
+  ] as const) {
+    assert.match((await ours.request(method, path)).body, /KV versions cannot be used yet: server "older" runs/)
+  }
+  await ours.agent.printed(/stored data uses KV versions/)
+  const term = async () =>
+    (await ours.must<{ Stats: { raft: { term: string } } }>('GET', '/v1/agent/self')).Stats.raft.term
+  let attempts = 0
+  await cluster.until('it has led a write', async () => {
+    const before = await term()
+    await lead('older')
+    await older.must('PUT', '/v1/kv/big/e', String(++attempts))
+    return (await term()) === before
+  })
+  const { ID } = (await servers()).older!
+
+  await older.agent.printed(/snapshot complete/)
+  await older.agent.kill()
+  // Consul's directory cannot be opened, so its log is sent again.
+  const settings = { ...PATIENT_GOSSIP, node_id: ID }
+  const upgraded = await cluster.start({
+    kind: 'ours',
+    name: 'older',
+    server: true,
+    expect: 0,
+    lan: [ours],
+    after: older,
+    home: 'replaced',
+    settings,
+  })
+  await lead('ours')
+  await cluster.until('the upgraded server has the rules', async () => {
+    const { body } = await upgraded.request('GET', '/v1/kv-retention?stale')
+    return body.includes('"Versions":10')
+  })
+  await cluster.until(
+    'history can be used',
+    async () => (await ours.request('GET', '/v1/kv/big/a?history&stale')).status === 200,
+  )
+  const [unstamped] = await ours.must<[Version]>('GET', '/v1/kv/big/e?history&stale')
+  const [restored] = await ours.must<[Version]>('GET', '/v1/kv/big/a?history&stale')
+  assert.deepEqual([unstamped.Value, unstamped.Time, restored.Time !== null], [base64(String(attempts)), null, true])
+  const past = `/v1/kv/big/?recurse&stale&at=${restored.ModifyIndex}`
+  await cluster.until('the upgraded server has applied the log', async () => {
+    return (await upgraded.request('GET', '/v1/kv/big/e?stale')).status === 200
+  })
+  const [expected, found] = [await ours.request('GET', past), await upgraded.request('GET', past)]
+  assert.equal(expected.status, 200)
+  assert.ok(
+    found.status === 410 || found.body === expected.body,
+    'the upgraded server is exact, or says that it is not',
+  )
+})
 
 for (const kind of ['1.16.4', '1.8.7'] as const) {
   test(`a snapshot with history restores in Consul ${kind}`, { skip: missing(kind), timeout }, async (t) => {

@@ -1,10 +1,9 @@
-/** A cluster's identity beside release 0.4.0, which knows none. */
+/** A cluster's identity beside Consul, which knows none. */
 import assert from 'node:assert/strict'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { previousReleaseMissing, RELEASE_0_4_0, unpackPreviousRelease } from '../../support/previous-release.ts'
 import {
   type AgentProcess,
   CONSUL,
@@ -13,9 +12,11 @@ import {
   runCommand,
   startAgentProcess,
 } from '../../support/process.ts'
+import { NO_CONSUL_1_16 } from '../../support/real-consul.ts'
 import { makeUntil } from '../../support/until.ts'
 
-const skip = previousReleaseMissing(RELEASE_0_4_0)
+const skip = NO_CONSUL_1_16
+const REAL_CONSUL = process.env.REAL_CONSUL_1_16!
 const ALONE = ['-server', '-bootstrap-expect=1']
 
 function machines(t: TestContext) {
@@ -35,13 +36,12 @@ function machines(t: TestContext) {
     runCommand(args, { env: { CONSUL_HTTP_ADDR: `127.0.0.1:${ports[name]!.http}` } })
   const get = async (name: string, path: string) => JSON.parse((await agents[name]!.http('GET', path)).body)
   return {
-    previous: unpackPreviousRelease(join(folder, 'previous'), RELEASE_0_4_0),
     snapshot: join(folder, 'saved.snap'),
     until,
     cli,
     get,
     idOf: async (name: string) => (await get(name, '/v1/agent/self')).Member.Tags.proconsul_cluster,
-    joining: (name: string) => `-retry-join=127.0.0.1:${ports[name]!.serfLan}`,
+    addressOf: (name: string) => `127.0.0.1:${ports[name]!.serfLan}`,
     put: (name: string, key: string) =>
       until(`${name} has the key ${key}`, async () => {
         await agents[name]!.http('PUT', `/v1/kv/${key}`, '')
@@ -51,18 +51,21 @@ function machines(t: TestContext) {
       await agents[name]?.kill()
       ports[name] ??= await freePorts()
       const own = [`-node=${name}`, '-bind=127.0.0.1', `-data-dir=${join(folder, name)}`]
+      if (command === REAL_CONSUL) own.push('-hcl=disable_update_check = true', '-hcl=ports { grpc_tls = -1 }')
       agents[name] = await startAgentProcess([...own, ...args], { command, ports: ports[name], wait: false })
     },
   }
 }
 
-test('clusters that an older client agent has joined stay apart, and the commands name them', { skip }, async (t) => {
-  const { previous, snapshot, until, cli, get, idOf, joining, put, start } = machines(t)
+test('clusters that a client agent of Consul has joined stay apart, and the commands name them', {
+  skip,
+}, async (t) => {
+  const { snapshot, until, cli, get, idOf, addressOf, put, start } = machines(t)
   for (const name of ['a', 'b']) {
     await start(name, ALONE)
     await put(name, name)
   }
-  await start('bridge', [joining('a'), joining('b')], previous)
+  await start('bridge', [`-retry-join=${addressOf('a')}`, `-retry-join=${addressOf('b')}`], REAL_CONSUL)
   const [a, b] = [await idOf('a'), await idOf('b')]
   const summary = `This cluster, ${a}, is in contact with another one, ${b}.`
   await until('doctor names both', async () => (await cli('a', 'doctor', '-format=json')).stdout.includes(summary))
@@ -78,45 +81,19 @@ test('clusters that an older client agent has joined stay apart, and the command
   assert.match((await cli('a', 'snapshot', 'inspect', snapshot)).stdout, new RegExp(` Cluster +${a}\n Data +${data}\n`))
 })
 
-test('an upgrade gives a cluster its ID, which outlasts a rollback and a foreign restore', { skip }, async (t) => {
-  const { previous, snapshot, until, cli, idOf, joining, put, start } = machines(t)
-  const names = ['s1', 's2']
-  const server = ['-server', '-bootstrap-expect=2']
-  async function roll(command: string): Promise<void> {
-    for (const name of names) {
-      await start(name, server, command)
-      await put(name, crypto.randomUUID())
-    }
-  }
-  await start('foreign', ALONE)
-  await put('foreign', 'foreign')
-  await cli('foreign', 'snapshot', 'save', snapshot)
-  await start('s1', server, previous)
-  await until('s1 listens', async () => (await cli('s1', 'members')).code === 0)
-  await start('s2', [...server, joining('s1')], previous)
-  await start('client', [joining('s1')])
-  await put('client', 'first')
-  await roll(CONSUL)
-  await until('all have an ID', async () => (await Promise.all([...names, 'client'].map(idOf))).every(Boolean))
-  const id = await idOf('client')
-  await roll(previous)
-  await until('the restore', async () => (await cli('s1', 'snapshot', 'restore', snapshot)).code === 0)
-  await roll(CONSUL)
-  await put('client', 'last')
-  assert.deepEqual(await Promise.all([...names, 'client'].map(idOf)), [id, id, id])
-})
-
 test('a cluster with an ID and one without keep their data when they are joined', { skip }, async (t) => {
-  const { previous, until, cli, get, joining, put, start } = machines(t)
+  const { until, cli, get, addressOf, put, start } = machines(t)
   for (const [name, command] of [
     ['ours', CONSUL],
-    ['old', previous],
+    ['old', REAL_CONSUL],
   ] as const) {
     await start(name, ALONE, command)
     await put(name, name)
   }
   // Two servers in bootstrap mode would not add each other anyway.
-  await start('old', ['-server', joining('ours')], previous)
+  await start('old', ['-server'], REAL_CONSUL)
+  await until('old leads', async () => Boolean(await get('old', '/v1/status/leader')))
+  assert.equal((await cli('old', 'join', addressOf('ours'))).code, 0)
   await until('doctor reports it', async () => (await cli('ours', 'doctor')).stdout.includes('unidentified'))
   for (const name of ['ours', 'old']) assert.deepEqual(await get(name, '/v1/kv/?keys'), [name])
   assert.equal((await get('ours', '/v1/status/peers')).length, 1)

@@ -10,7 +10,7 @@ import { test } from 'node:test'
 import { FILE } from '../../../src/agent/reads/last-known/file.ts'
 import { isSealed } from '../../../src/host/encryption/sealed-files.ts'
 import { makeTestCa, serverNames, writeAll } from '../../support/certificates.ts'
-import { previousReleaseMissing, RELEASE_0_2_0, unpackPreviousRelease } from '../../support/previous-release.ts'
+import { previousReleaseMissing, unpackPreviousRelease } from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
 import { MANAGEMENT, type SecuredAgent, type SecuredAgentOptions, secured } from '../../support/secured.ts'
 
@@ -92,9 +92,9 @@ test('dig gets the live instances without servers, also after a restart', option
     await cluster.until('gossip', async () => signal === 'SIGTERM' || client.agent.output().includes('Re-joined'))
     assert.equal(await dig(client), '10.0.0.2 stale', `after ${signal}`)
   }
-  if (!previousReleaseMissing(RELEASE_0_2_0)) {
-    const command = unpackPreviousRelease(join(cluster.folder, 'previous'), RELEASE_0_2_0)
-    await restart('SIGTERM', { command, settings: { ...shared, proconsul: { encryption } } })
+  if (!previousReleaseMissing()) {
+    const command = unpackPreviousRelease(join(cluster.folder, 'previous'))
+    await restart('SIGTERM', { command })
     await restart('SIGKILL')
   }
   assert.deepEqual([await dig(client), await dig(client, 'unknown')], ['10.0.0.2 stale', 'SERVFAIL'])

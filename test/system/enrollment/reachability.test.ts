@@ -4,8 +4,7 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { EnrolledCluster, type Machine } from '../../support/enrolled.ts'
-import { previousReleaseMissing, RELEASE_0_4_0, unpackPreviousRelease } from '../../support/previous-release.ts'
-import { CONSUL, runCommand } from '../../support/process.ts'
+import { runCommand } from '../../support/process.ts'
 
 const OPTIONS = { timeout: 600_000 }
 /** The servers listen only on 127.0.0.1. */
@@ -17,10 +16,10 @@ function newCluster(t: TestContext): EnrolledCluster {
   return cluster
 }
 
-async function restart(server: Machine, hcl: string, program = CONSUL): Promise<void> {
+async function restart(server: Machine, hcl: string): Promise<void> {
   await server.kill()
   server.write('moved.hcl', hcl)
-  await server.launch(program).printed(/New leader elected/)
+  await server.launch().printed(/New leader elected/)
 }
 
 function joinWith(machine: Machine, token: string, server: Machine, ...flags: string[]) {
@@ -80,21 +79,4 @@ test('a server that is down causes only a warning', OPTIONS, async (t) => {
   const { stdout, stderr } = await (await cluster.machine('web-1')).join(await cluster.joinToken(), server)
   assert.match(stderr, /^==> Warning: server-2 advertises .* If that server runs, /)
   assert.match(stdout, /Joined as the client web-1/)
-})
-
-test('an earlier release is tested after the token is used, and the join can be repeated', {
-  ...OPTIONS,
-  skip: previousReleaseMissing(RELEASE_0_4_0),
-}, async (t) => {
-  const cluster = newCluster(t)
-  const old = unpackPreviousRelease(join(cluster.root, 'old'), RELEASE_0_4_0)
-  const server = await cluster.machine('server-1')
-  await runCommand(['cluster', 'init', `-config-dir=${server.configDir}`], { command: old })
-  cluster.token = server.read('cluster/management.token').trim()
-  await restart(server, `advertise_addr = "${ELSEWHERE}"`, old)
-  await cluster.registered(server)
-  const [machine, token] = [await cluster.machine('web-1'), await cluster.joinToken()]
-  await isRefused(machine, token, server, /server-1 advertises 127\.0\.0\.9:\d+ for RPC/)
-  await restart(server, '', old)
-  assert.match((await machine.join(token, server)).stdout, /Joined as the client web-1/)
 })

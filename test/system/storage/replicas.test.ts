@@ -3,13 +3,10 @@
  * other scenarios.
  */
 import assert from 'node:assert/strict'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { suite, type TestContext, test } from 'node:test'
 import type { ReplicaComparison } from '../../../src/api/index.ts'
 import { divergeServer } from '../../support/diverge.ts'
-import { previousReleaseMissing, RELEASE_0_2_0, unpackPreviousRelease } from '../../support/previous-release.ts'
 import { runCommand } from '../../support/process.ts'
 import { type Kind, MANAGEMENT, missing, type SecuredAgent, secured } from '../../support/secured.ts'
 import { checkAccessible } from '../ui/accessibility.ts'
@@ -20,7 +17,7 @@ const settings = {
   telemetry: { prometheus_retention_time: '1m', disable_hostname: true },
 }
 
-async function startServers(t: TestContext, kinds: Kind[], lastCommand?: string) {
+async function startServers(t: TestContext, kinds: Kind[]) {
   const cluster = secured()
   t.after(() => cluster.stop())
   const servers: SecuredAgent[] = []
@@ -34,8 +31,7 @@ async function startServers(t: TestContext, kinds: Kind[], lastCommand?: string)
       lan,
       settings: at === 0 ? { ...settings, ui_config: { enabled: true } } : settings,
     }
-    const command = at === kinds.length - 1 ? lastCommand : undefined
-    servers[at] = await cluster.start({ ...options, ...(after && { after }), ...(command && { command }) })
+    servers[at] = await cluster.start({ ...options, ...(after && { after }) })
   }
   const healthy = () =>
     cluster.until('all servers are healthy voters', async () => {
@@ -101,20 +97,11 @@ test('a server that differs is named by the command, the log and the metric, and
 const OTHERS = [
   { title: 'Consul 1.16.4', kind: '1.16.4', skip: missing('1.16.4'), reason: 'it runs Consul' },
   { title: 'Consul 1.8.7', kind: '1.8.7', skip: missing('1.8.7'), reason: 'it runs Consul' },
-  {
-    title: 'release 0.2.0',
-    kind: 'ours',
-    skip: previousReleaseMissing(RELEASE_0_2_0),
-    reason: 'it runs an earlier version',
-  },
 ] as const
 
 for (const { title, kind, skip, reason } of OTHERS) {
   test(`a server of ${title} is left out, and keeps running`, { skip }, async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'proconsul-replicas-'))
-    const command = kind === 'ours' ? unpackPreviousRelease(folder, RELEASE_0_2_0) : undefined
-    const { cluster, servers, start, consul, valueAt, diverge } = await startServers(t, ['ours', 'ours', kind], command)
-    t.after(() => rmSync(folder, { recursive: true, force: true }))
+    const { cluster, servers, start, consul, valueAt, diverge } = await startServers(t, ['ours', 'ours', kind])
     const otherLeads = async () => (await consul('operator replicas status')).code === 1
     async function comparison(): Promise<string[]> {
       if (await otherLeads()) {

@@ -29,7 +29,7 @@ export function conditionOrStarting(checks: readonly StoredCheck[]): Condition |
   return critical.length > 0 && critical.every(isStarting) ? 'starting' : conditionOf(checks)
 }
 
-/** A service is starting if all its critical instances are. Servers of 0.5.0 and Consul do not count those. */
+/** A service is starting if all its critical instances are. Consul's servers do not count those. */
 export function availabilityOrStarting(service: UiService): Availability | 'starting' {
   const { InstanceHealth, InstancesStarting = 0 } = service
   return InstancesStarting > 0 && InstancesStarting === InstanceHealth?.Critical

@@ -17,9 +17,8 @@ import type { FeatureGate } from '../feature-gate.ts'
 /** A migration takes hours or days, so each server is named once in this time. */
 export const REPEAT_MS: Millis = 10 * 60_000
 
-const REMEDY = 'Upgrade or remove that server, or look the service up by name'
-const IGNORES_ALL = `a server ignores proconsul.instance_selection in the prepared queries that it executes: it returns all healthy instances, and does not fail open. ${REMEDY}`
-const LACKS_STRICT_TAGS = `a server does not support strict_tags in the prepared queries that it executes: no query of this service fails open there. ${REMEDY}`
+const IGNORED =
+  'a server ignores proconsul.instance_selection in the prepared queries that it executes: it returns all healthy instances, and does not fail open. Upgrade or remove that server, or look the service up by name'
 
 /** Passes on the reply to a call that was sent to another server. */
 export type WatchSelection = <M extends Method>(method: M, args: Args<M>, reply: Promise<Reply<M>>) => Promise<Reply<M>>
@@ -35,9 +34,8 @@ export function selectionWatcher(
   function report({ Selection, Datacenter }: PreparedQueryExecuteRequest, service: string): void {
     const { Prefer, Weighted, FailOpen, FailOpenExcept } = policyFor(Selection, service) ?? {}
     if (!(Prefer || Weighted || FailOpen || FailOpenExcept)) return
-    const ignoresAll = features.lacking('instance-selection', Datacenter)
-    const server = ignoresAll ?? (FailOpenExcept && features.lacking('strict-tags', Datacenter))
-    if (!server) return
+    const server = features.lacking('instance-selection', Datacenter)
+    if (server === undefined) return
     host.metrics.counter('prepared-query.selection_unsupported').add(1)
     if (host.now() >= namedUntil) {
       named.clear()
@@ -45,7 +43,7 @@ export function selectionWatcher(
     }
     if (named.has(server.name)) return
     named.add(server.name)
-    log.warn(ignoresAll ? IGNORES_ALL : LACKS_STRICT_TAGS, { server: server.name, version: productOf(server), service })
+    log.warn(IGNORED, { server: server.name, version: productOf(server), service })
   }
 
   return (method, args, reply) => {

@@ -6,7 +6,7 @@ import { seededRandom } from '../../../base/random.ts'
 import { LOG_TAG } from '../../../core/gossip/log-format.ts'
 import type { Address, Conn, ConnHandler } from '../../../host/host.ts'
 import { withScheduler } from '../../../host/scheduler.ts'
-import { FEATURE_TAG, QUEUE_NOTICES_LEVEL } from '../../../model/features.ts'
+import { FEATURE_TAG, PREVIOUS_LEVEL } from '../../../model/features.ts'
 import { World } from '../../../sim/world.ts'
 import { runRouter } from '../../dispatch/servers/router.ts'
 import { peersHost } from '../tls/dial.ts'
@@ -20,7 +20,7 @@ const [A, B] = ['10.0.0.1:8300', '10.0.0.2:8300']
 
 const [YAMUX_PING, YAMUX_ACK, YAMUX_HEADER_BYTES] = [2, 2, 12]
 
-function setUp(t: TestContext, level = QUEUE_NOTICES_LEVEL) {
+function setUp(t: TestContext, level = PREVIOUS_LEVEL) {
   const world = new World()
   const clock = withScheduler({
     now: () => world.now,
@@ -293,7 +293,7 @@ test('a stale read does not wait in the queue, but is sent to another server as 
 })
 
 test('an earlier release gets no preamble', async (t) => {
-  const { a, connect } = setUp(t, QUEUE_NOTICES_LEVEL - 1)
+  const { a, connect } = setUp(t, PREVIOUS_LEVEL - 1)
   await connect(A)
   assert.deepEqual([a.dials, a.admitted], [1, []])
 })

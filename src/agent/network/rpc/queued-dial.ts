@@ -39,7 +39,7 @@ export interface Preamble {
   listener: QueueListener
 }
 
-/** The server has sent a TLS alert or nothing, as one does that has just been replaced by an older version. */
+/** The server has sent a TLS alert or nothing, as one does that has just been replaced by Consul. */
 export class PreambleRefused extends Error {}
 
 export class SentAway extends Error {}

@@ -3,7 +3,6 @@ import type { CarryOver } from '../../../base/carry-over.ts'
 import { type Disposables, stop } from '../../../base/disposables.ts'
 import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
 import type { Disk, Host } from '../../../host/host.ts'
-import { IDENTITY_LEVEL } from '../../../model/features.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import type { OwnInstances } from '../../../serve/own-instances.ts'
 import type { WatchChanges } from '../../acl/remote-resolver.ts'
@@ -50,7 +49,7 @@ export async function openLastKnown(agent: AgentDeps, client: ClientDeps): Promi
   const dnsToken = () => tokens.get('dns') || tokens.get('default')
   const serversReportDataId = () =>
     config.acl.enabled &&
-    pools.lanServers().every(({ status, tags }) => status !== 'alive' || hasFeatureLevel({ tags }, IDENTITY_LEVEL))
+    pools.lanServers().every(({ status, tags }) => status !== 'alive' || hasFeatureLevel({ tags }))
   const recorder = new Recorder(
     { host, datacenter, resolveToken, downPolicy, dnsToken, direct, serversReportDataId, viewed: views.latest, log },
     config.lastKnown,

@@ -29,7 +29,7 @@ export interface RefusalsDeps {
   host: WatchHost
   datacenter: string
   direct: Pick<Caller, 'call'>
-  /** False without ACLs, and beside a server of Consul or Proconsul 0.4.0. */
+  /** False without ACLs, and beside a server of Consul. */
   serversReportDataId(): boolean
   log: Log
 }

@@ -5,10 +5,9 @@ import type { Caller } from '../../../model/rpc.ts'
 import { renewLease } from './renewal.ts'
 
 const ARGS = { Node: 'tasks', CheckID: 'lease', Status: 'passing', Output: '' } as const
-const OLD_SERVER = { name: 's1', status: 'alive', tags: {} } as const
 
 /** @returns the methods that were called, and then the outcome */
-async function renew(extension: string | Error, hasOldServer = false): Promise<string[]> {
+async function renew(extension: string | Error): Promise<string[]> {
   const steps: string[] = []
   const call = async (method: string) => {
     steps.push(method)
@@ -16,8 +15,7 @@ async function renew(extension: string | Error, hasOldServer = false): Promise<s
     if (extension instanceof Error) throw extension
     return { Outcome: extension }
   }
-  const features = { lacking: () => (hasOldServer ? OLD_SERVER : undefined) }
-  const outcome = await renewLease({ call } as Pick<Caller, 'call'>, features, ARGS).then(
+  const outcome = await renewLease({ call } as Pick<Caller, 'call'>, ARGS).then(
     ({ Outcome }) => Outcome,
     (error: Error) => error.message,
   )
@@ -31,8 +29,7 @@ test('a renewal becomes a write only if the leader asks for one', async () => {
   assert.deepEqual(await renew('needs-write'), ['Agentless.Extend', 'Agentless.Renew', 'renewed'])
 })
 
-test('with servers of an earlier release, every renewal is a write', async () => {
-  assert.deepEqual(await renew('renewed', true), ['Agentless.Renew', 'renewed'])
+test('a leader without the method gets a write', async () => {
   const unknown = errorFromText("rpc: can't find method Agentless.Extend")
   assert.deepEqual(await renew(unknown), ['Agentless.Extend', 'Agentless.Renew', 'renewed'])
 })

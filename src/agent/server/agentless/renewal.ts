@@ -6,22 +6,18 @@
 import type { RenewReply, RenewRequest } from '../../../model/catalog/agentless.ts'
 import { kindOf } from '../../../model/errors.ts'
 import type { CallContext, Caller } from '../../../model/rpc.ts'
-import type { FeatureGate } from '../../dispatch/feature-gate.ts'
 
 export async function renewLease(
   caller: Pick<Caller, 'call'>,
-  features: Pick<FeatureGate, 'lacking'>,
   args: RenewRequest,
   context?: CallContext,
 ): Promise<RenewReply> {
-  if (features.lacking('lease-extension', args.Datacenter) === undefined) {
-    try {
-      const { Outcome } = await caller.call('Agentless.Extend', args, context)
-      if (Outcome !== 'needs-write') return { Outcome }
-    } catch (error) {
-      // A client agent does not know the versions of another datacenter's servers.
-      if (kindOf(error) !== 'unknown-method') throw error
-    }
+  try {
+    const { Outcome } = await caller.call('Agentless.Extend', args, context)
+    if (Outcome !== 'needs-write') return { Outcome }
+  } catch (error) {
+    // An outdated leader may lack the method, and would still expire the lease.
+    if (kindOf(error) !== 'unknown-method') throw error
   }
   return caller.call('Agentless.Renew', args, context)
 }

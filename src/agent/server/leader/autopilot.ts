@@ -31,7 +31,6 @@ import { CLUSTER_TAG, DATA_TAG, NO_ID } from '../../../model/cluster/identity.ts
 import type { OperatorHealthReply } from '../../../model/cluster/operator.ts'
 import type { Rejection, ServerStats } from '../../../model/cluster/status.ts'
 import { ConsulError } from '../../../model/errors.ts'
-import { IDENTITY_LEVEL } from '../../../model/features.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { MemberEvent } from '../../network/gossip/pool.ts'
 import type { Pool } from '../../network/rpc/pool.ts'
@@ -224,7 +223,7 @@ export class Autopilot implements Duty {
   /** Whether a server without a cluster ID has the leader of another cluster. The next reconciliation asks again. */
   async #followsStranger(member: SerfMember, { name, address }: ServerIdentity): Promise<boolean> {
     const { identity, pool, config } = this.#deps
-    const mayHaveLog = !hasFeatureLevel(member, IDENTITY_LEVEL) || DATA_TAG in member.tags
+    const mayHaveLog = !hasFeatureLevel(member) || DATA_TAG in member.tags
     if (identity.clusterId === '' || CLUSTER_TAG in member.tags || !mayHaveLog) return false
     const request = { Datacenter: config.datacenter }
     const leader = await pool.call(address, 'Status.Leader', request, { timeoutMs: HEALTH_MS }).catch(() => '')

@@ -9,7 +9,6 @@ import type { Store } from '../../../core/store/store.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { KEEP_LISTED_SERVICES } from '../../../model/cluster/system-metadata.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
-import { EXACT_GATEWAYS_LEVEL } from '../../../model/features.ts'
 import type { Replica } from '../../raft/replica.ts'
 import type { Duty } from './leadership.ts'
 
@@ -33,7 +32,7 @@ export function listedServicesDuty({ host, store, propose, members }: ListedServ
   function recheck(): void {
     if (unsubscribe === undefined || isWriting) return
     const isSet = store.read(keepsListedServices)
-    const isSupported = members().every((each) => each.status === 'left' || hasFeatureLevel(each, EXACT_GATEWAYS_LEVEL))
+    const isSupported = members().every((each) => each.status === 'left' || hasFeatureLevel(each))
     if (isSet ? isSupported : !(isSupported && isNeeded)) return
     const Entry = { Key: KEEP_LISTED_SERVICES, Value: 'true', CreateIndex: 0, ModifyIndex: 0 }
     const settled = () => {

@@ -70,7 +70,7 @@ interface Head {
   Parts: number
 }
 
-/** The content of the parts. Release 0.4.0 neither writes nor reads the last two fields. */
+/** The content of the parts. Release 0.4.0 did not write the last two fields. */
 interface List {
   Members: string[]
   Claims: [string, readonly string[]][]

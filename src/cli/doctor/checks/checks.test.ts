@@ -23,6 +23,7 @@ function server(name: string, report: Partial<AgentReport> = {}): Examined {
     Certificates: [],
     Links: [],
     Log: [],
+    Denials: [],
   }
   const Config = { NodeName: name, Datacenter: 'dc1', Server: true }
   return { name, Config, DebugConfig: {}, Stats: {}, report: { Node: name, Time: NOW, Self: {}, ...empty, ...report } }
@@ -59,6 +60,7 @@ const logged = (Message: string, AgeMs: number): LoggedProblem => ({
   Fields: {},
   Count: 1,
   AgeMs,
+  Series: { Count: 1, SpanMs: 0, LongestPauseMs: 0 },
 })
 
 test('a rebuild is printed as a command only if a majority agrees', () => {
@@ -70,13 +72,23 @@ test('a rebuild is printed as a command only if a majority agrees', () => {
 
 test('servers of different versions, and agents with one node ID', () => {
   const members = [
-    member('s1', { role: 'consul', id: 'a', build: '1.16.4:', proconsul_ft: '8' }),
+    member('s1', { role: 'consul', id: 'a', build: '1.16.4:', proconsul_ft: '13' }),
     member('s2', { role: 'consul', id: 'b', build: '1.15.2:abc' }),
     member('c1', { role: 'node', id: 'b' }),
   ]
   const [ids, versions] = findings({ members })
   assert.match(ids!.Summary, /^c1 and s2 have the same node ID/)
-  assert.deepEqual(versions!.Evidence, ['s1 runs Proconsul with feature level 8', 's2 runs Consul 1.15.2'])
+  assert.deepEqual(versions!.Evidence, ['s1 runs Proconsul with feature level 13', 's2 runs Consul 1.15.2'])
+})
+
+test('an outdated server is critical, and an outdated client agent a warning', () => {
+  const current = member('s1', { role: 'consul', proconsul_ft: '14' })
+  const found = (role: string) =>
+    findings({ members: [current, member('old', { role, proconsul_ft: '12', proconsul_v: '0.6.0' })] })
+      .filter(({ Check }) => Check === 'versions')
+      .map(({ Severity, Evidence }) => [Severity, Evidence[0]])
+  assert.deepEqual(found('consul'), [['critical', 'old runs Proconsul 0.6.0']])
+  assert.deepEqual(found('node'), [['warning', 'old runs Proconsul 0.6.0']])
 })
 
 test('a wrong clock explains the certificates that it refuses', () => {
@@ -423,7 +435,6 @@ test("a failed request is shown without its query, and not if it may be this com
   const failing = { ...series('Request error', 9, 1000, 0), Fields }
   const recurring = (record: LoggedProblem) => reportWith([record]).Advice.find(({ Check }) => Check === 'unknown')
   assert.match(recurring(failing)!.Evidence[0]!, /url=\/v1\/kv\/a from=/)
-  assert.equal(recurring({ ...failing, Series: undefined }), undefined)
   assert.equal(recurring(series('RPC failed to server', 9, 1000, 0)), undefined)
 })
 

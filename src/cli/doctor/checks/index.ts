@@ -70,6 +70,7 @@ const CHECKS: readonly Check[] = [
   servers.missingServers,
   log.leaderlessFailures,
   servers.noLeader,
+  servers.outdatedAgents,
   servers.replicas,
   resources.memory,
   resources.meshRoot,

@@ -3,7 +3,6 @@
 import { withoutLikelySecrets } from '../../../agent/config/input/secrets.ts'
 import type { LoggedProblem } from '../../../api/index.ts'
 import { errorFromText } from '../../../model/errors.ts'
-import { denialsOf } from '../denials.ts'
 import { type Check, RECENT_MINUTES, reportsOf } from '../facts.ts'
 import { oneLine } from '../finding.ts'
 import { BACKUP, spanOf } from '../wording.ts'
@@ -40,7 +39,7 @@ export const FAILURES: readonly [message: RegExp, check: string, what: string, r
     /the servers withhold new CAs|withheld secrets from a caller|lacks the node's current key/,
     'enrollment',
     "reports an agent that runs on an outdated copy of a node's files",
-    'If that machine is genuine, run "consul cluster code" on it, and pass the output to "consul cluster confirm"; if it runs 0.4.0, upgrade it first. If it is not genuine, the files have leaked.',
+    'If that machine is genuine, run "consul cluster code" on it, and pass the output to "consul cluster confirm". If it is not genuine, the files have leaked.',
     'reference/enrollment.md#copies-and-leaks',
   ],
   [
@@ -271,8 +270,8 @@ export const failedRequests: Check = function* ({ agents: [own] }) {
   const path = pathOf(url)
   if (logged === undefined || (method === 'GET' && OWN_READS.test(path))) return
   const isDenied = /Permission denied|ACL not found/.test(error)
-  // denials.ts reports it, unless the agent is of a release without that record.
-  if (isDenied && (own?.report?.Denials !== undefined || denialsOf(own!.report!).length > 0)) return
+  // denials.ts reports it.
+  if (isDenied) return
   yield {
     Severity: 'info',
     Check: 'requests',

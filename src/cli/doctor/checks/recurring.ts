@@ -9,7 +9,7 @@ import { positionIn } from '../../manual/messages.ts'
 import { type Diagnosis, type Facts, reportsOf } from '../facts.ts'
 import { oneLine } from '../finding.ts'
 import { firstLines, listOf } from '../wording.ts'
-import { CURRENT_MS, evidenceOf, REQUEST_ERROR } from './log.ts'
+import { evidenceOf, REQUEST_ERROR } from './log.ts'
 
 /** A report that has one of these does not end with "No problem was found". */
 export const RECURRING_ERROR = 'unknown'
@@ -35,9 +35,7 @@ interface Recurring extends Diagnosis {
   isSymptom: boolean
 }
 
-/** An agent of 0.6.0 or earlier reports no series. */
-function keepsRecurring({ Count, AgeMs, Series }: LoggedProblem): boolean {
-  if (Series === undefined) return Count >= REPEATS_MIN && AgeMs < CURRENT_MS
+function keepsRecurring({ AgeMs, Series }: LoggedProblem): boolean {
   const isRepeated = Series.Count >= REPEATS_MIN || Series.SpanMs >= SPAN_MS_MIN
   return isRepeated && AgeMs < Math.max(2 * Series.LongestPauseMs, PAUSE_MS_MIN)
 }
@@ -48,12 +46,8 @@ const kindOf = ({ Logger, Message }: LoggedProblem) => `${Logger} ${Message.repl
 const isAboutCaller = (logged: LoggedProblem) =>
   logged.Message === REQUEST_ERROR || evidenceOf(logged).includes('from=')
 
-/**
- * This command's requests cause these too. A failed attempt of an RPC is followed by a record of its caller if it
- * matters, and an agent that reports no series does not tell this command's requests from others.
- */
-const mayBeOwn = ({ Message, Series }: LoggedProblem) =>
-  Message === 'RPC failed to server' || (Message === REQUEST_ERROR && Series === undefined)
+/** This command's requests cause these too. A failed attempt is followed by a record of its caller if it matters. */
+const mayBeOwn = ({ Message }: LoggedProblem) => Message === 'RPC failed to server'
 
 function wasForLackOfLeader({ Fields }: LoggedProblem): boolean {
   const { code } = errorFromText(Fields.error ?? '')

@@ -1,15 +1,14 @@
 /** Checks of the servers as a group: their bootstrap, quorum, health, versions and replicas. */
 
 import { CLUSTER_TAG } from '../../../model/cluster/identity.ts'
-import { FEATURE_TAG, PRIMARY_TAG } from '../../../model/features.ts'
+import { isOutdated, OUTDATED_REMEDY, releaseName, releaseOf } from '../../../model/cluster/release.ts'
+import { FEATURE_TAG, PREVIOUS_LEVEL, PRIMARY_TAG } from '../../../model/features.ts'
 import { type Check, type Facts, isAlive, isServer, PRIMARY, REPLICATION, THIS_AGENT } from '../facts.ts'
 import { shell } from '../finding.ts'
 import { hostOf, peersOf } from '../peers.ts'
-import { BACKUP, listOf, relativeTime, systemctl } from '../wording.ts'
+import { BACKUP, firstLines, listOf, relativeTime, systemctl } from '../wording.ts'
 import { currentErrors } from './recurring.ts'
 
-/** The feature level from which servers announce their primary datacenter. */
-const PRIMARY_TAG_LEVEL = 8
 const OPERATIONS = 'guides/operations.md#servers'
 
 /** Before the first election no token exists, so the members may be known only through the configuration. */
@@ -213,6 +212,26 @@ export const serverCount: Check = function* ({ autopilot, agents: [own] }, expla
   }
 }
 
+/** Agents of a release before the previous one. This version takes them to have none of Proconsul's features. */
+export const outdatedAgents: Check = function* ({ members = [], wanMembers = [], agents: [own] }) {
+  const remote = wanMembers.filter(({ Tags }) => Tags.dc !== own?.Config.Datacenter)
+  const outdated = [...members, ...remote].filter((each) => isAlive(each) && isOutdated(each.Tags))
+  if (outdated.length === 0) return
+  const hasServer = outdated.some(isServer)
+  const listed = outdated.toSorted((a, b) => Number(isServer(b)) - Number(isServer(a)))
+  yield {
+    Severity: hasServer ? 'critical' : 'warning',
+    Check: 'versions',
+    Summary: `The release of ${listOf(listed.map(({ Name }) => Name))} is too old for a rolling upgrade to this version.`,
+    Evidence: [
+      ...firstLines(listed.map(({ Name, Tags }) => `${Name} runs ${releaseName(releaseOf(Tags))}`)),
+      ...(hasServer ? ['beside such a server, upgraded agents refuse most features that Consul lacks'] : []),
+    ],
+    Remedy: `${OUTDATED_REMEDY}.`,
+    Manual: 'guides/upgrade.md#from-an-older-release',
+  }
+}
+
 /** What all servers must have in common, by their gossip tags. */
 export const serverSettings: Check = function* (facts) {
   const servers = aliveServers(facts)
@@ -220,7 +239,8 @@ export const serverSettings: Check = function* (facts) {
     tags[FEATURE_TAG] === undefined
       ? `Consul ${tags.build?.split(':')[0]}`
       : `Proconsul with feature level ${tags[FEATURE_TAG]}`
-  if (new Set(servers.map(({ Tags }) => versionOf(Tags))).size > 1) {
+  const differ = new Set(servers.map(({ Tags }) => versionOf(Tags))).size > 1
+  if (differ && !servers.some(({ Tags }) => isOutdated(Tags))) {
     const Evidence = servers.map(({ Name, Tags }) => `${Name} runs ${versionOf(Tags)}`)
     const Remedy = 'Finish the upgrade, one server at a time. Until then, the newer features are refused.'
     yield {
@@ -250,7 +270,7 @@ export const serverSettings: Check = function* (facts) {
 export const primaryDatacenter: Check = function* (facts) {
   const [own] = facts.agents
   // Consul's servers do not announce theirs.
-  const announcing = aliveServers(facts).filter(({ Tags }) => Number(Tags[FEATURE_TAG]) >= PRIMARY_TAG_LEVEL)
+  const announcing = aliveServers(facts).filter(({ Tags }) => Number(Tags[FEATURE_TAG]) >= PREVIOUS_LEVEL)
   const primaries = announcing.map(({ Name, Tags }) => ({ name: Name, primary: Tags[PRIMARY_TAG] ?? Tags.dc }))
   const { Server, Datacenter, PrimaryDatacenter: primary } = own?.Config ?? {}
   // A client agent may leave it out.

@@ -1,8 +1,8 @@
 /** Checks of the tokens that agents use for themselves, for DNS, for their services and for replication. */
 
 import type { TokenState } from '../../../api/index.ts'
+import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
 import { emptyNameText } from '../../../model/acl/rule-words.ts'
-import { FEATURE_TAG } from '../../../model/features.ts'
 import { type Check, type Examined, type Facts, isAlive, isServer, REPLICATION, reportsOf } from '../facts.ts'
 import { type Finding, shell } from '../finding.ts'
 import { dnsTokenCommands } from '../name/token-commands.ts'
@@ -81,7 +81,7 @@ export const agentTokens: Check = function* (facts) {
 
 export const dnsTokens: Check = function* (facts) {
   const hasTemplatedPolicies = !facts.members?.some(
-    (each) => isServer(each) && isAlive(each) && !each.Tags[FEATURE_TAG],
+    (each) => isServer(each) && isAlive(each) && !hasFeatureLevel({ tags: each.Tags }),
   )
   for (const agent of reportsOf(facts)) {
     const { name, Config, DebugConfig, report } = agent

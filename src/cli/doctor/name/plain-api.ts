@@ -1,4 +1,4 @@
-/** Explains a DNS name from ordinary API reads, for an agent of Consul or of 0.3.0, which cannot explain it itself. */
+/** Explains a DNS name from ordinary API reads, for an agent of Consul, which cannot explain it itself. */
 import { ApiError, type Consul, type DnsExplanation, type Reply } from '../../../api/index.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { serveRequests } from '../../../base/requests.ts'

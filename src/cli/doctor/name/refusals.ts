@@ -1,10 +1,12 @@
 /** Finds among the denials of this agent and the servers why a service is missing, or its TTL has expired. */
+
 import type { Consul, DnsExplanation } from '../../../api/index.ts'
 import { escapeControls } from '../../../base/text/controls.ts'
 import { fold } from '../../../base/text/text.ts'
 import { causeOf } from '../check-causes.ts'
 import { type Denial, denialsOf, heartbeatFinding, refusedService, registrationFinding } from '../denials.ts'
 import type { Finding } from '../finding.ts'
+import { isOutdatedReport } from '../gather.ts'
 import { isLocalService } from './scope.ts'
 
 const READ_MS = 3_000
@@ -21,9 +23,9 @@ export async function readDenials(consul: Consul, explanation: DnsExplanation, s
   if (!isLocalService(Lookup, Agent) || (Problem !== 'not-found' && expiredChecks(explanation).length === 0)) return []
   // The other findings stand without it.
   const found = await consul.agent.diagnostics({ signal, timeoutMs: READ_MS, brief: true }).catch(() => undefined)
-  return found === undefined
-    ? []
-    : [found.Agent, ...found.Servers.flatMap(({ Report }) => Report ?? [])].flatMap(denialsOf)
+  if (found === undefined) return []
+  const reports = [found.Agent, ...found.Servers.flatMap(({ Report }) => Report ?? [])]
+  return reports.filter((report) => !isOutdatedReport(report)).flatMap(denialsOf)
 }
 
 /** @param registeredAgoMs the time since the service was last registered. An earlier refusal is not why it is missing */

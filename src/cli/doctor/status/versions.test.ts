@@ -25,8 +25,6 @@ test('tells the products and their versions apart, and omits agents that have le
     member('s3', { build: '1.15.0:' }, LEFT),
     member('c10', CURRENT),
     member('c2', CURRENT),
-    member('c3', levelled('9')),
-    member('c4', levelled('11')),
     member('c5', levelled('7')),
     member('c6', { build: '1.8.7:' }),
     member('c7', { build: '1.21.5+ent:1a2b' }),
@@ -38,8 +36,6 @@ test('tells the products and their versions apart, and omits agents that have le
     ['Consul', '1.16.4', ['s2'], []],
     ['Consul', '1.21.5+ent', [], ['c7']],
     ['Proconsul', '', [], ['c5']],
-    ['Proconsul', '0.4.0', [], ['c3']],
-    ['Proconsul', '0.5.0', [], ['c4']],
     ['Proconsul', '0.10.0', ['s1'], ['c2', 'c10']],
   ])
 })

@@ -159,10 +159,10 @@ class Derivation {
       else if (kind === 'service') this.#service(before as ServiceRow, after as ServiceRow)
       else if (kind === 'check') this.#check(before as HealthCheck, after as HealthCheck)
     }
-    // These come last, so that the others have the same IDs on a server of 0.5.0, which lacks them.
+    // These come last, since the order gives the events their IDs, on which all servers must agree.
     for (const { table, before, after } of changes)
       if (KINDS[table] === 'service' && before && after) this.#retag(before as ServiceRow, after as ServiceRow)
-    // Likewise for a server of 0.7.0.
+    // A server of 0.7.0 lacks these.
     for (const [before, after] of changedWithoutResult(changes)) this.#firstResult(before, after)
     return this.#events
   }
