@@ -241,13 +241,13 @@ suite('leader leases (thesis, section 6.4.1)', () => {
 
   test('the lease lasts only as long as a majority has promised', () => {
     const timing = { ...TIMING, heartbeatTimeoutMs: 5000, leaderLeaseTimeoutMs: 2500 }
-    const [same, faster, earlier] = [2500, 1000, undefined].map((leaseMs) => ({ ...REPORT, leaseMs }))
+    const [same, faster, unnamed] = [2500, 1000, undefined].map((leaseMs) => ({ ...REPORT, leaseMs }))
     const consul = null
     const cases = [
       [same, consul, 2500],
       [faster, consul, 1000],
       [faster, same, 2500],
-      [earlier, earlier, 500],
+      [unnamed, unnamed, 0],
       [consul, consul, 0],
     ] as const
     for (const [second, third, leaseMs] of cases) {

@@ -131,7 +131,7 @@ test('a failed read is not taken for health', () => {
 })
 
 test('an unexplained error is a finding if it recurs between the two looks', () => {
-  const look = (Count: number) => ({ agents: [server('s1', { Log: [{ ...logged('new', 0), Count }] })] }) as Facts
+  const look = (Count: number) => ({ agents: [server('s1', { Log: [series('new', Count, 1000, 0)] })] }) as Facts
   const severityAt = (count: number) => findings({ ...look(3), later: look(count) })[0]?.Severity
   assert.deepEqual([severityAt(3), severityAt(4)], ['info', 'warning'])
 })
