@@ -16,7 +16,7 @@ export interface ServerStatus {
   knownLeader: boolean
   leads: boolean
   degraded: ServerCondition['Degraded']
-  /** Whether it tells the age of each blocking query and stream. Consul and earlier releases do not. */
+  /** Whether it tells the age of each blocking query and stream. Consul does not. */
   reportsWatches: boolean
 }
 

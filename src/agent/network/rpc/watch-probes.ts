@@ -16,7 +16,7 @@ import type { AgeSource, StreamMark, WatchAge } from '../../../model/watch-age.t
 const WATCHES_MAX = 8_192
 const NO_AGE = -1
 
-/** @param mark undefined if the server is Consul or an earlier release, which cannot tell */
+/** @param mark undefined if the server is Consul, which cannot tell */
 export type MarkListener = (mark: StreamMark | undefined) => void
 
 interface WatchedCall {

@@ -38,7 +38,7 @@ const IMMEDIATE_EVENT_BYTES_MAX = 32 << 10
 const FIRST_EVENT_MS: Millis = 15_000
 /** A server without streaming is tried again after this long, or sooner if there is a gossip event about it. */
 const UNSUPPORTED_MS: Millis = 60_000
-/** Just below the limit per connection of Proconsul 0.2.0, which leaves room for pings. */
+/** What one agent may make its server hold. Further watches and views use blocking queries. */
 const STREAMS_MAX = 9_900
 /**
  * Of a stream whose events lag behind the probes. Beyond this, newer ones are ignored, which only overstates the age.
@@ -285,7 +285,7 @@ export class HealthStream implements AgeSource {
   }
 
   /**
-   * Consul and earlier releases report only their state. That is taken to hold for the stream if its connection has
+   * Consul reports only its state. That is taken to hold for the stream if its connection has
    * delivered anything since. A stream that has resumed has the changes that it missed by the time of a later poll.
    */
   #freshAtByStatus(): Instant {
@@ -375,7 +375,7 @@ export class HealthStream implements AgeSource {
     }
   }
 
-  /** Earlier releases report no uptime. */
+  /** Consul reports no uptime. */
   #wasRunningWith(view: View, { UptimeMs = 0 }: SubscribeEvent): boolean {
     return UptimeMs > ageOf(this.#deps.host, view.servedAt)
   }

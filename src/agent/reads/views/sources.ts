@@ -160,7 +160,7 @@ export class Sources {
     return this.#deps.router.monitor.onViewRead(server, weight, this.#deps.limit)
   }
 
-  /** Whether the server tells the age of each source. Consul and earlier releases do not. */
+  /** Whether the server tells the age of each source. Consul does not. */
   reportsWatches({ server }: Attachment): boolean {
     return this.#deps.router.monitor.statusOf(server)?.reportsWatches === true
   }
