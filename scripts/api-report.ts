@@ -12,7 +12,7 @@ import { reachableDeclarations } from './declarations.ts'
 
 const ROOT = resolve(import.meta.dirname, '..')
 const MANIFEST = join(ROOT, 'package.json')
-const REPORT_PATH = 'docs/internals/api-report.md'
+const REPORT_PATH = 'test/repo/api-report.md'
 const REPORT = join(ROOT, REPORT_PATH)
 const HEADER = `# Public API report
 

@@ -19,8 +19,6 @@ import { sidebarOf } from './sidebar.ts'
 
 const ROOT = resolve(import.meta.dirname, '../..')
 const BUILD_MS_MAX = 900_000
-/** Its thousands of names would crowd the search. */
-const API_REPORT = 'docs/internals/api-report.md'
 
 export interface SiteOptions {
   /** A folder in which site/package.json is installed. */
@@ -65,7 +63,7 @@ function adapt(path: string, reached: Set<string>): string {
   function relink(whole: string, label: string, link: string): string {
     if (URL.canParse(link) || link.startsWith('#')) return whole
     const { file, hash } = targetOf(link, path)
-    if (file === API_REPORT || statSync(join(ROOT, file)).isDirectory()) return label
+    if (statSync(join(ROOT, file)).isDirectory()) return label
     reached.add(file)
     return `[${label}](/${sitePathOf(file)}${hash})`
   }

@@ -10,9 +10,6 @@ export type Manual = ReadonlyMap<string, string>
 
 export const MANUAL_ASSET = 'manual.json.gz'
 
-/** The input of a check, not a page to read. */
-const API_REPORT = 'internals/api-report.md'
-
 export const packManual = (manual: Manual): Uint8Array => gzipSync(JSON.stringify([...manual]))
 
 /** @returns no pages if they were removed from the installation */
@@ -25,6 +22,6 @@ export function readManual(): Manual {
   if (folder === undefined) return new Map()
   const paths = readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .map((path) => path.replaceAll(sep, '/'))
-    .filter((path) => path.endsWith('.md') && path !== API_REPORT)
+    .filter((path) => path.endsWith('.md'))
   return new Map(paths.sort().map((path) => [path, readFileSync(join(folder, path), 'utf8')]))
 }
