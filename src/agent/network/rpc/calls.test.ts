@@ -2,6 +2,7 @@
  * Tests the restrictions on unauthenticated RPCs: which methods a bootstrap connection may call, and argument size
  * limits.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as tick } from 'node:timers/promises'
@@ -17,6 +18,7 @@ import { METHOD_CODECS } from '../../../wire/rpc/methods.ts'
 import { encodeCall, ResponseReader } from '../../../wire/rpc/rpc.ts'
 import { Yamux } from '../../../wire/rpc/yamux.ts'
 import { portMeters } from '../../telemetry/meters.ts'
+import { ConnectionLost } from './call-stream.ts'
 import { CallServer } from './calls.ts'
 import type { Duplex } from './duplex.ts'
 import { Mux } from './mux.ts'
@@ -32,12 +34,18 @@ const DEPS = {
 }
 
 /** @returns the call's error, "" on success; undefined if the stream ends without a response */
-async function errorOf(methods: 'bootstrap' | 'all', method: string, bytes = 10): Promise<string | undefined> {
+async function errorOf(
+  methods: 'bootstrap' | 'all',
+  method: string,
+  bytes = 10,
+  thrown?: Error,
+): Promise<string | undefined> {
   const called: string[] = []
   const caller = {
     peek: () => undefined,
     async call(name: string) {
       called.push(name)
+      if (thrown !== undefined) throw thrown
       return METHOD_CODECS['AutoEncrypt.Sign'].reply.zero()
     },
   } as unknown as Caller
@@ -66,6 +74,10 @@ test('a bootstrap connection may call only the bootstrap methods', async () => {
   assert.equal(await errorOf('bootstrap', 'KVS.Apply'), "rpc: can't find service KVS.Apply")
   assert.equal(await errorOf('all', 'AutoEncrypt.Sign'), "rpc: can't find service AutoEncrypt.Sign")
   assert.equal(await errorOf('bootstrap', 'AutoEncrypt.Sign', 300_000), undefined)
+})
+
+test('a handler that cannot reach another server fails its call, and is not reported as a bug', async () => {
+  assert.equal(await errorOf('bootstrap', 'AutoEncrypt.Sign', 10, new ConnectionLost('refused', false)), 'refused')
 })
 
 test('oversized arguments of an unauthenticated method are rejected without decoding, and the stream continues', async () => {

@@ -39,6 +39,7 @@ import {
 } from '../../../wire/rpc/rpc.ts'
 import type { PortMeters } from '../../telemetry/meters.ts'
 import { ARGUMENT_SIZE, argumentBytesMax, argumentSizeAdvice } from './argument-limits.ts'
+import { ConnectionLost } from './call-stream.ts'
 import { recognizeConsulCache } from './consul-cache.ts'
 import type { Duplex, DuplexHandler } from './duplex.ts'
 import { ARGUMENT_VALUES, ArgumentsTooLarge, type LargeWrites, readArguments } from './read-arguments.ts'
@@ -438,7 +439,8 @@ export class CallServer implements DuplexHandler {
   #textOf(error: unknown): string {
     // Consul's agents repeat a read at another server only if the error ends like that of a closed connection.
     if (isShuttingDown(error)) return `${messageOf(error)}: EOF`
-    if (error instanceof ConsulError) return error.message
+    // A handler's own call to another server may fail, which is no bug either.
+    if (error instanceof ConsulError || error instanceof ConnectionLost) return error.message
     this.#deps.contain('rpc', error, { conn: `from=${this.#duplex.from}` })
     return messageOf(error)
   }
