@@ -6,6 +6,7 @@ export const START = './consul.cjs'
 /** The chunks with which a process or a thread begins, and their modules. */
 export const ENTRIES = {
   main: 'src/main/main.ts',
+  signer: 'src/host/x509/previous-release-helper.ts',
   user: 'src/tools/as-user/helper.ts',
   watchdog: 'src/host/process/watchdog.ts',
   worker: 'src/agent/server/workers/entry.ts',

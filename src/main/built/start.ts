@@ -22,6 +22,7 @@ function openPack(file: string): Pack {
 
 /** Read workers are threads of this program, and the other helpers are child processes. */
 function entryOf(firstArgument: string | undefined): keyof typeof ENTRIES {
+  if (firstArgument === 'make-certificates' && process.send !== undefined) return 'signer'
   if (firstArgument === USER_HELPER && process.send !== undefined) return 'user'
   if (firstArgument === WATCHDOG) return 'watchdog'
   const isWorker = firstArgument === WORKER_MARKER && !process.getBuiltinModule('node:worker_threads').isMainThread

@@ -3,7 +3,7 @@
  * only the code that it uses.
  */
 import assert from 'node:assert/strict'
-import { execFileSync } from 'node:child_process'
+import { execFileSync, fork } from 'node:child_process'
 import { once } from 'node:events'
 import {
   globSync,
@@ -184,6 +184,22 @@ suite('the real command', () => {
     await agent.printed(/Consul agent running!/)
     return { agent, ports }
   }
+
+  test('signs for a running agent of the previous release, whose files it has replaced', async (t) => {
+    const helper = fork(join(folder, 'consul.cjs'), ['make-certificates'], {
+      execArgv: [],
+      stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    })
+    t.after(() => helper.kill())
+    async function run(task: string, wish: unknown) {
+      helper.send({ id: 7, task, wish })
+      return (await Promise.race([once(helper, 'message'), once(helper, 'exit')]))[0]
+    }
+    const names = [{ type: 'ip', value: '::1' }]
+    const { made } = await run('request', { names, authority: false, keyType: 'ec', keyBits: 256 })
+    assert.deepEqual(await run('readNames', { request: made.request }), { id: 7, made: names })
+    assert.deepEqual(await run('readNames', { request: '' }), { id: 7, fault: 'no PEM-encoded data found' })
+  })
 
   /** The time of a start grows with this code. If a bound fails, load the new feature with a dynamic import. */
   function assertLoaded(kilobytesMax: number, unused: string[]): void {
