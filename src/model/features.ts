@@ -9,7 +9,7 @@ export interface FeatureInfo {
   title: string
   /** The first Consul version with the feature, as major and minor. Absent if no version has it. */
   consul?: readonly [number, number]
-  /** The first value of Proconsul's `FEATURE_LEVEL` with the feature. Absent if the previous release has it. */
+  /** The first value of Proconsul's `FEATURE_LEVEL` with the feature. Absent if only `PREVIOUS_LEVEL` and above count. */
   level?: number
   /** It has an RPC method of its own and is not gated, since a server without the method refuses it. */
   isUngated?: true
@@ -28,22 +28,26 @@ export const PRIMARY_TAG = 'proconsul_primary'
 /** Raise it with the first release that adds a feature below. */
 export const FEATURE_LEVEL = 14
 /**
- * The level of the previous release. A member below it is outdated (cluster/release.ts): like Consul's agents, it is
- * taken to have none of Proconsul's features. Raise it after each release, and drop the levels below that it reaches.
+ * The level of the previous release. A member below it is outdated (cluster/release.ts): as with Consul's agents, nothing
+ * is negotiated with it. A feature that is stored keeps its own, lower level, since agents that take it for absent would
+ * switch off what a cluster already uses, such as its drains. Raise this after each release.
  */
 export const PREVIOUS_LEVEL = 13
+/** From this level on, a server loads the gateway mappings of a snapshot, and follows `KEEP_LISTED_SERVICES`. */
+export const EXACT_GATEWAYS_LEVEL = 5
 
 /** The kinds, fields and values that this version added to config entries (config-entries/later-uses.ts). */
 const entriesOf = (major: number, minor: number): FeatureInfo => ({
   title: `config entry settings of Consul ${major}.${minor}`,
   consul: [major, minor],
+  level: 6,
   configuresProxies: true,
 })
 
 export const FEATURES = {
-  'templated-policies': { title: 'templated policies', consul: [1, 17] },
-  'policy-bindings': { title: 'binding rules of type "policy"', consul: [1, 18] },
-  'service-ports': { title: 'named service ports', consul: [1, 22] },
+  'templated-policies': { title: 'templated policies', consul: [1, 17], level: 1 },
+  'policy-bindings': { title: 'binding rules of type "policy"', consul: [1, 18], level: 1 },
+  'service-ports': { title: 'named service ports', consul: [1, 22], level: 1 },
   'entries-1.17': entriesOf(1, 17),
   'entries-1.18': entriesOf(1, 18),
   'entries-1.19': entriesOf(1, 19),
@@ -52,21 +56,20 @@ export const FEATURES = {
   'entries-1.22': entriesOf(1, 22),
   'entries-2.0': entriesOf(2, 0),
   'entries-2.1': entriesOf(2, 1),
-  'kv-history': { title: 'KV versions' },
-  'kv-expiry': { title: 'expiring keys' },
-  'kv-paging': { title: 'KV pages and counts' },
-  'cluster-peering': { title: 'cluster peerings', consul: [1, 14] },
-  /** It keeps its level: an outdated leader expires leases, so their renewals must not be refused beside it. */
+  'kv-history': { title: 'KV versions', level: 2 },
+  'kv-expiry': { title: 'expiring keys', level: 2 },
+  'kv-paging': { title: 'KV pages and counts', level: 2 },
+  'cluster-peering': { title: 'cluster peerings', consul: [1, 14], level: 2 },
   agentless: { title: 'leases and external checks', level: 4 },
   /** Reported instead of refused (agent/dispatch/reads/ignored-selection.ts). */
   'instance-selection': { title: 'instance selection policies in prepared queries' },
-  'feature-gates': { title: 'feature gates' },
-  'token-names': { title: 'token names', consul: [2, 0] },
-  'session-checks': { title: 'session checks', consul: [1, 21] },
-  'virtual-ip-ranges': { title: 'configured networks of virtual IPs' },
+  'feature-gates': { title: 'feature gates', level: 6 },
+  'token-names': { title: 'token names', consul: [2, 0], level: 6 },
+  'session-checks': { title: 'session checks', consul: [1, 21], level: 6 },
+  'virtual-ip-ranges': { title: 'configured networks of virtual IPs', level: 6 },
   /** Never refused: an agent sends a write without an identity instead (agent/dispatch/writes/identified-writes.ts). */
   'exactly-once': { title: 'writes with an identity' },
-  drains: { title: 'drains' },
+  drains: { title: 'drains', level: 9 },
   /** Never refused: an agent sends each renewal alone instead (agent/network/rpc/renewal-batches.ts). */
   'renewal-batches': { title: 'batches of lease renewals' },
   /** Never refused: an agent removes its unsynced checks itself instead (core/local/unsynced-reporter.ts). */

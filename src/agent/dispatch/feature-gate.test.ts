@@ -146,12 +146,15 @@ test('a prepared query whose selection a server may ignore is answered, counted,
   assert.equal(warned.length, 3)
 })
 
-test('an outdated server has no feature but leases, which its leader would expire', () => {
+test('nothing is negotiated with an outdated server, but the features that it stores stay in effect', () => {
   const at = (proconsul_ft: string) => gateOf([ours, { ...ours, tags: { ...CURRENT, proconsul_ft } }])
-  for (const feature of ['drains', 'kv-expiry', 'service-ports', 'exactly-once'] as const) {
+  for (const feature of ['exactly-once', 'renewal-batches', 'unsynced-reports'] as const) {
     assert.equal(at('13').refusal({ feature }), undefined)
     assert.match(at('12').refusal({ feature })!, /runs an earlier release of Proconsul/)
   }
+  for (const feature of ['drains', 'kv-expiry', 'service-ports', 'virtual-ip-ranges'] as const)
+    assert.equal(at('12').refusal({ feature }), undefined)
+  assert.match(at('6').refusal({ feature: 'drains' })!, /runs an earlier release of Proconsul/)
   const renewal = requestUse('Agentless.Renew', { Node: 'n', CheckID: 'c', Status: 'passing', Output: '' })!
   assert.equal(at('12').check(renewal, {}), undefined)
 })

@@ -22,6 +22,7 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import type { Rows } from '../../core/store/engine/rows.ts'
 import { makeStore } from '../../core/store/store.ts'
 import type { Disk, Host } from '../../host/host.ts'
+import { EXACT_GATEWAYS_LEVEL } from '../../model/features.ts'
 import { decodeConfiguration, decodePeers, encodeConfiguration } from '../../wire/raft/log.ts'
 import type { ReloadableConfig, Reloads } from '../config/reload.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -256,7 +257,7 @@ function gossipedPeers(datacenter: string) {
     loadExactSnapshots: (servers: readonly Server[]) => servers.every(({ id }) => peers.get(id)?.isExact ?? true),
     update(member: SerfMember) {
       const server = serverOf(member, datacenter)
-      const isExact = hasFeatureLevel(member)
+      const isExact = hasFeatureLevel(member, EXACT_GATEWAYS_LEVEL)
       if (server !== undefined) peers.set(server.id, { address: server.address, isExact })
     },
   }

@@ -108,6 +108,7 @@ test('a rolling upgrade from 0.6.0 is reported, and loses nothing', optionsFor(R
   }
   await send(cluster, first, 'PUT', 'catalog/renew/lease?node=tasks')
   assert.deepEqual(await send(cluster, first, 'GET', 'health/service/db?passing&stale'), [])
+  assert.equal((await send(cluster, first, 'GET', 'kv/k?history')).length, 2)
 
   await upgrade(leader)
   await send(cluster, leader, 'PUT', 'catalog/renew/lease?node=tasks')

@@ -9,7 +9,7 @@ import { listedServicesDuty } from './listed-services.ts'
 
 test('listed services keep their settings exactly while all servers support that', async () => {
   const { store, apply } = makeCluster()
-  const servers: TaggedMember[] = [{ name: 'new', status: 'alive', tags: { proconsul_ft: '13' } }]
+  const servers: TaggedMember[] = [{ name: 'new', status: 'alive', tags: { proconsul_ft: '12' } }]
   const duty = listedServicesDuty({
     host: { now: () => 0, wake: () => () => {} },
     store,
@@ -33,7 +33,7 @@ test('listed services keep their settings exactly while all servers support that
     apply({ type: 'Register', body: aRegistration({ Node: 'n', Service: aService({ ID, Service: ID }) }) })
   apply({ type: 'Deregister', body: { Node: 'n', ServiceID: 'gone' } })
   assert.deepEqual(await mappings(), ['* any', 'db own', 'gone own'])
-  servers.push({ name: 'old', status: 'failed', tags: { proconsul_ft: '12' } })
+  servers.push({ name: 'old', status: 'failed', tags: { proconsul_ft: '4' } })
   duty.recheck()
   assert.deepEqual(await mappings(), ['* any', 'db any'])
   servers[1] = { ...servers[1]!, status: 'left' }

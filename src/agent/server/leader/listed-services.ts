@@ -2,6 +2,7 @@
  * Sets `KEEP_LISTED_SERVICES` once a gateway lists a service beside "*", and clears it while a server would ignore it.
  * So all servers give the same mappings, whatever their versions.
  */
+
 import type { Millis } from '../../../base/text/units.ts'
 import { hasFeatureLevel, type TaggedMember } from '../../../core/gossip/feature-support.ts'
 import { gatewayEntries, keepsListedServices, listsBesideWildcard } from '../../../core/store/mesh/gateway-services.ts'
@@ -9,6 +10,7 @@ import type { Store } from '../../../core/store/store.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { KEEP_LISTED_SERVICES } from '../../../model/cluster/system-metadata.ts'
 import type { ConfigEntry } from '../../../model/config-entries/config-entry.ts'
+import { EXACT_GATEWAYS_LEVEL } from '../../../model/features.ts'
 import type { Replica } from '../../raft/replica.ts'
 import type { Duty } from './leadership.ts'
 
@@ -32,7 +34,7 @@ export function listedServicesDuty({ host, store, propose, members }: ListedServ
   function recheck(): void {
     if (unsubscribe === undefined || isWriting) return
     const isSet = store.read(keepsListedServices)
-    const isSupported = members().every((each) => each.status === 'left' || hasFeatureLevel(each))
+    const isSupported = members().every((each) => each.status === 'left' || hasFeatureLevel(each, EXACT_GATEWAYS_LEVEL))
     if (isSet ? isSupported : !(isSupported && isNeeded)) return
     const Entry = { Key: KEEP_LISTED_SERVICES, Value: 'true', CreateIndex: 0, ModifyIndex: 0 }
     const settled = () => {

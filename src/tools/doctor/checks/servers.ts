@@ -212,7 +212,7 @@ export const serverCount: Check = function* ({ autopilot, agents: [own] }, expla
   }
 }
 
-/** Agents of a release before the previous one. This version takes them to have none of Proconsul's features. */
+/** Agents of a release before the previous one. This version negotiates nothing with them. */
 export const outdatedAgents: Check = function* ({ members = [], wanMembers = [], agents: [own] }) {
   const remote = wanMembers.filter(({ Tags }) => Tags.dc !== own?.Config.Datacenter)
   const outdated = [...members, ...remote].filter((each) => isAlive(each) && isOutdated(each.Tags))
@@ -224,8 +224,15 @@ export const outdatedAgents: Check = function* ({ members = [], wanMembers = [],
     Check: 'versions',
     Summary: `The release of ${listOf(listed.map(({ Name }) => Name))} is too old for a rolling upgrade to this version.`,
     Evidence: [
-      ...firstLines(listed.map(({ Name, Tags }) => `${Name} runs ${releaseName(releaseOf(Tags))}`)),
-      ...(hasServer ? ['beside such a server, upgraded agents refuse most features that Consul lacks'] : []),
+      ...firstLines(
+        listed.map(
+          ({ Name, Tags }) =>
+            `${Name} runs ${releaseName(releaseOf(Tags))}, feature level ${Number(Tags[FEATURE_TAG]) || 0}`,
+        ),
+      ),
+      ...(hasServer
+        ? ['beside such a server, upgraded agents give only the guarantees that they give beside Consul']
+        : []),
     ],
     Remedy: `${OUTDATED_REMEDY}.`,
     Manual: 'guides/upgrade.md#from-an-older-release',
