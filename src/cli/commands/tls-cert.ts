@@ -107,10 +107,11 @@ const create = command({
     const dnsNames = trimmed(flags['additional-dnsname'])
     const names = namesOf({ role, datacenter: dc, domain, node, dnsNames, addresses })
     const [caFile, caKeyFile] = [ca.replace('#DOMAIN#', () => domain), key.replace('#DOMAIN#', () => domain)]
+    const inFile = (path: string) => (reason: string) => new Error(`${path}: ${reason}`)
     try {
       const files = freeFiles(`${dc}-${role}-${domain}`)
-      const caText = textOfFile(readFileBytes(caFile, 'Error reading CA'))
-      const keyText = textOfFile(readFileBytes(caKeyFile, 'Error reading CA key'))
+      const caText = textOfFile(readFileBytes(caFile, 'Error reading CA'), inFile(caFile))
+      const keyText = textOfFile(readFileBytes(caKeyFile, 'Error reading CA key'), inFile(caKeyFile))
       if (role === 'server') io.out(WARNING)
       io.out(`==> Using ${caFile} and ${caKeyFile}`)
       const signer = signerOf(caText, keyText)

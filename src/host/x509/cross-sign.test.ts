@@ -62,3 +62,11 @@ test('a serial number keeps its 20 bytes, except in the 64-bit field of a root',
   assert.equal(BigInt(facts.serial).toString(16), SERIAL)
   assert.equal(rootOf(facts, 'vault', 'a').SerialNumber, 0x0c0d0e0f10111213n)
 })
+
+test('a CSR that OpenSSL has signed with RSA-PSS and its longest salt is read', { skip }, async () => {
+  const pss = '-sigopt rsa_padding_mode:pss -sigopt rsa_pss_saltlen:max'
+  const { stdout } = openssl(
+    `req -new -newkey rsa:2048 -nodes -keyout pss.key -subj /CN=web -addext subjectAltName=DNS:web ${pss}`,
+  )
+  assert.deepEqual(await mesh.readNames({ request: stdout }), [{ type: 'dns', value: 'web' }])
+})

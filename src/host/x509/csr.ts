@@ -71,7 +71,11 @@ export function readCsr(text: string): CertificateRequest {
   if (extra.length > 0) throw new DerError('malformed CSR')
   const request = parseInfo(info)
   const error = signatureError(
-    { tbs: info!.raw, algorithm: parseSignatureAlgorithm(algorithm), signature: bitBytesOf(signature, 'signature') },
+    {
+      tbs: info!.raw,
+      algorithm: parseSignatureAlgorithm(algorithm, { allowsAnySalt: true }),
+      signature: bitBytesOf(signature, 'signature'),
+    },
     parsePublicKey(onlyValue(request.publicKey, 'public key')),
     // The signature only proves possession of the key, so a collision gains nothing. Go allows it too.
     { allowsSha1: true },

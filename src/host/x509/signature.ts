@@ -25,7 +25,8 @@ export interface SignatureAlgorithm {
   name: string
   keyType: KeyType
   hash: string | null
-  pss?: true
+  /** Only for RSA-PSS. */
+  saltBytes?: number
 }
 
 const KEY_TYPES: Record<string, KeyType> = { '2a864886f70d010101': 'rsa', '2a8648ce3d0201': 'ec', '2b6570': 'ed25519' }
@@ -85,22 +86,29 @@ function isUsableRsa(key: Buffer): boolean {
   return exponent > 1 && exponent % 2 === 1 && bits >= RSA_BITS_MIN && bits <= RSA_BITS_MAX
 }
 
-/** @returns undefined for an unsupported algorithm. @throws DerError */
-export function parseSignatureAlgorithm(value: Value | undefined): SignatureAlgorithm | undefined {
+/**
+ * @param allowsAnySalt Go verifies RSA-PSS only with a salt of the hash's length, but Consul does not verify a CSR
+ * @returns undefined for an unsupported algorithm
+ * @throws DerError
+ */
+export function parseSignatureAlgorithm(
+  value: Value | undefined,
+  { allowsAnySalt = false } = {},
+): SignatureAlgorithm | undefined {
   const [id, parameters] = membersOf(value, 'signature algorithm')
   const oid = oidOf(id, 'signature algorithm')
   if (value!.raw.toString('hex') === ED25519) return { name: 'Ed25519', keyType: 'ed25519', hash: null }
   if (oid !== RSA_PSS) return ALGORITHMS[oid]
   try {
-    return parsePss(parameters)
+    return parsePss(parameters, allowsAnySalt)
   } catch {
     // PSS parameters that are left at their defaults mean SHA-1, which is unsupported.
     return undefined
   }
 }
 
-/** Accepts only the same hash for message and mask, with a salt of the hash's length. */
-function parsePss(parameters: Value | undefined): SignatureAlgorithm | undefined {
+/** Accepts only the same hash for message and mask. */
+function parsePss(parameters: Value | undefined, allowsAnySalt: boolean): SignatureAlgorithm | undefined {
   const what = 'PSS parameters'
   const [hash, mask, salt, trailer] = membersOf(parameters, what).map((each, at) => membersOf(each, what, 0xa0 + at)[0])
   const [maskId, maskHash] = membersOf(mask, what)
@@ -109,8 +117,10 @@ function parsePss(parameters: Value | undefined): SignatureAlgorithm | undefined
     return none === undefined || none.raw.toString('hex') === '0500' ? PSS_HASH_BITS[oidOf(id, what)] : undefined
   })
   if (bits === undefined || maskBits !== bits || oidOf(maskId, what) !== MGF1) return undefined
-  if (countOf(salt, what) !== bits / 8 || (trailer !== undefined && countOf(trailer, what) !== 1)) return undefined
-  return { name: `SHA${bits}-RSAPSS`, keyType: 'rsa', hash: `sha${bits}`, pss: true }
+  const saltBytes = countOf(salt, what)
+  if (saltBytes !== bits / 8 && !allowsAnySalt) return undefined
+  if (trailer !== undefined && countOf(trailer, what) !== 1) return undefined
+  return { name: `SHA${bits}-RSAPSS`, keyType: 'rsa', hash: `sha${bits}`, saltBytes }
 }
 
 const BAD_SIGNATURE: Record<KeyType, string> = {
@@ -137,8 +147,8 @@ export function signatureError(
   try {
     const key = imported.get(signer) ?? createPublicKey({ key: signer.spki, format: 'der', type: 'spki' })
     imported.set(signer, key)
-    const pss = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: constants.RSA_PSS_SALTLEN_DIGEST }
-    if (verify(algorithm.hash, tbs, { key, ...(algorithm.pss && pss) }, signature)) return undefined
+    const pss = { padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: algorithm.saltBytes }
+    if (verify(algorithm.hash, tbs, { key, ...(algorithm.saltBytes !== undefined && pss) }, signature)) return undefined
   } catch {
     return 'x509: cannot verify signature: invalid public key'
   }

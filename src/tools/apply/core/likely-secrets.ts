@@ -44,8 +44,11 @@ const AFTER_TEXT = /^(?:\s|[,;)}\]\s]*$)/
 
 const isSecret = (value: string) => !REFERENCE.test(value) && !WHOLE_WORD.test(value)
 
+/** A value may be UTF-16 without a byte-order mark. Without its null bytes, the ASCII in it can be found. */
+export const searchableText = (value: Uint8Array): string => decodeByMark(value).replaceAll('\0', '')
+
 export function isLikelySecret({ name, value }: Key): boolean {
-  const text = decodeByMark(value)
+  const text = searchableText(value)
   const whole = text.trim()
   if (KEY_NAME.test(name) && isSecret(whole) && (!JSON_START.test(whole) || LONG_STRING.test(whole))) return true
   const settings = text.replaceAll('\\"', '"').replace(INTERPOLATION, '\x24{}')

@@ -2,7 +2,7 @@
  * Secret keys, and the secret fields of definitions. In a file, the placeholder stands for the value that the cluster
  * has.
  */
-import { decodeByMark } from '../../../base/text/file-text.ts'
+
 import {
   type Change,
   type Definition,
@@ -12,6 +12,7 @@ import {
   type Item,
   mapStrings,
 } from './items.ts'
+import { searchableText } from './likely-secrets.ts'
 import { KEYS_FILE } from './paths.ts'
 
 /** Also what the servers return for a prepared query's token, unless the caller has `acl:write`. */
@@ -22,8 +23,8 @@ const CHANGED = '<hidden, changed>'
 /** Leaves room for UTF-16 and white space. */
 const PLACEHOLDER_BYTES_MAX = 1024
 
-/** An editor or a heredoc may have added white space, and UTF-16 without a byte-order mark null bytes. */
-const isPlaceholder = (text: string) => [HIDDEN, CHANGED].includes(text.replaceAll('\0', '').trim())
+/** An editor or a heredoc may have added white space. */
+const isPlaceholder = (text: string) => [HIDDEN, CHANGED].includes(text.trim())
 
 const SECRET_PATHS: Partial<Record<DefinitionKind, RegExp>> = {
   'auth-method': /^Config\..*(Secret|ServiceAccountJWT|PemKey)$/i,
@@ -67,7 +68,7 @@ export const isSecretKey = ({ kind, name }: Item, prefixes: readonly string[]) =
   kind === 'key' && hasPrefix(name, prefixes)
 
 export function isHiddenKey(item: Item | undefined): boolean {
-  return item?.kind === 'key' && item.value.length <= PLACEHOLDER_BYTES_MAX && isPlaceholder(decodeByMark(item.value))
+  return item?.kind === 'key' && item.value.length <= PLACEHOLDER_BYTES_MAX && isPlaceholder(searchableText(item.value))
 }
 
 /** Replaces each placeholder for which the cluster has a value. */
@@ -96,7 +97,7 @@ export function placeholderPaths(definition: Definition | undefined): string[] {
 
 /** The names of the new keys that take the value of a removed secret key to a place that is not marked as secret. */
 export function movedSecrets(added: readonly Item[], removed: readonly Item[], prefixes: readonly string[]): string[] {
-  const textOf = (item: Item) => (item.kind === 'key' && !isHiddenKey(item) ? decodeByMark(item.value).trim() : '')
+  const textOf = (item: Item) => (item.kind === 'key' && !isHiddenKey(item) ? searchableText(item.value).trim() : '')
   const secrets = new Set(removed.filter((item) => isSecretKey(item, prefixes)).map(textOf))
   secrets.delete('')
   if (secrets.size === 0) return []
