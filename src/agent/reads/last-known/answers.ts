@@ -132,7 +132,8 @@ export class Answers {
     if (!isSame) this.revision += 1
     answer.result = result
     answer.version = version
-    if (freshAt !== answer.freshAt) {
+    // An older report of the same result does not make it older.
+    if (isSame ? freshAt > answer.freshAt : freshAt !== answer.freshAt) {
       answer.freshAt = freshAt
       answer.isContradicted = false
     }

@@ -52,6 +52,15 @@ test("the agent's own rate limit is no outage", () =>
     assert.equal(await lookUp('web'), 'a')
   }))
 
+test('an older report of the same result, as from the cache after a step of the clock, does not age an answer', () =>
+  withAgent(async (fleet, { lookUp, recorder }) => {
+    await lookUp('web')
+    const read = recorder.readOf('Health.ServiceNodes', { ServiceName: 'web' })!
+    const { result, freshAt } = recorder.held(read)!
+    recorder.remember(read, result, freshAt - 3_600_000, fleet.host.now())
+    assert.equal(recorder.held(read)!.freshAt, freshAt)
+  }))
+
 test('deletions with long names are applied before they fill the memory', (t) =>
   withAgent(async (_, { lookUp, recorder }) => {
     await lookUp('web')
