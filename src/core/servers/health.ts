@@ -116,7 +116,7 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
   /** The servers for the next call, by their `place`. One that is restarting is left out if another can be called. */
   responsive(now: Instant, datacenter: string): readonly ServerInfo[] {
     const known = this.#topology.of(datacenter)
-    if (known.length < 2 || this.#areAllUsual(now, known) || this.#topology.holdsCalls()) return known
+    if (known.length < 2 || this.#areInPlace(now, known) || this.#topology.holdsCalls()) return known
     const hasWorking = this.#connections(now).includes('working')
     const ranks = { usual: 0, 'after-a-working-one': hasWorking ? 1 : 0, later: 1, last: 2 }
     const rank = (server: ServerInfo) => ranks[this.decide(now, 'place', server)]
@@ -230,8 +230,12 @@ export class ServerHealth implements Core<HealthInput, HealthEffect> {
     return record
   }
 
-  #areAllUsual(now: Instant, servers: readonly ServerInfo[]): boolean {
-    for (let i = 0; i < servers.length; i++) if (this.decide(now, 'place', servers[i]!) !== 'usual') return false
+  /** Gossip's list already has the failed servers last. */
+  #areInPlace(now: Instant, servers: readonly ServerInfo[]): boolean {
+    for (let i = 0; i < servers.length; i++) {
+      const place = this.decide(now, 'place', servers[i]!)
+      if (place !== 'usual' && (place !== 'last' || servers[i]!.restarting)) return false
+    }
     return true
   }
 
