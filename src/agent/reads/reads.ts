@@ -1,7 +1,7 @@
 /**
  * The way of a client agent's calls through its table of results (table/table.ts), between the gate and the call to a
- * server. Every call passes here, so the table sees the writes and the replies that it must not fall behind. The cache
- * and the last known answers are asked for by the front ends, and make their own reads through here.
+ * server. The calls of its listeners, services and checks pass here, so the table sees the writes and the replies that it
+ * must not fall behind. The front ends ask the cache and the last known answers first, whose misses then come here.
  */
 import type { SnapshotCaller } from '../../model/cluster/snapshot.ts'
 import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.ts'

@@ -1,6 +1,6 @@
 /**
  * Why an agent keeps a result in its table (results.ts), and how many it keeps for that reason. Each policy has bounds
- * of its own, so that a flood under one displaces nothing under another. agent/reads/table/table.ts has the rules.
+ * of its own, and all share the budget of all caches. agent/reads/table/table.ts has the rules.
  */
 import type { Limit } from '../../base/limits/limits.ts'
 import { ANSWER_BYTES_MAX, CACHE_ENTRIES_MAX, SUBSCRIPTIONS_MAX, VIEW_BYTES_MAX } from '../../base/limits/table.ts'
@@ -77,7 +77,7 @@ export const ENTRY_POLICIES: Readonly<Record<PolicyName, EntryPolicy>> = {
   },
   /** A lookup needs its last known answer in an outage. */
   answer: { ...ANSWER, bytesMax: 0.8 * ANSWER_BYTES_MAX },
-  /** The same for a name that was looked up only once, which must not displace the others. */
+  /** Once half of that is used, a name waits here until it is looked up again, so that it displaces no other. */
   'new-answer': { ...ANSWER, bytesMax: 0.2 * ANSWER_BYTES_MAX },
   /** A server need not send an unchanged result again. Bytes are those of the keys and the encoded results. */
   conditional: { entriesMax: 8_192, bytesMax: 32 << 20, entryBytes: 0, whenFull: 'evict' },

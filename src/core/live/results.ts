@@ -27,7 +27,7 @@ export interface Entry {
 export interface ResultsOptions {
   policies?: Readonly<Record<PolicyName, EntryPolicy>>
   /** The policy has refused an entry, or has lost one although it was not idle. */
-  onFull?(policy: EntryPolicy): void
+  onFull?(policy: EntryPolicy, entries: number): void
 }
 
 export class Results {
@@ -39,12 +39,12 @@ export class Results {
   constructor({ policies = ENTRY_POLICIES, onFull }: ResultsOptions = {}) {
     this.#policies = policies
     this.#onFull = onFull
-    for (const [name, policy] of Object.entries(policies)) {
+    for (const [name, policy] of Object.entries(policies) as [PolicyName, EntryPolicy][]) {
       const onEvict = (entry: Entry) => {
-        if (policy.whenFull === 'evict') onFull?.(policy)
+        if (policy.whenFull === 'evict') onFull?.(policy, this.size(name) + 1)
         entry.close('evicted')
       }
-      this.#entries[name as PolicyName] = new BoundedCache({}, { isInUse: ({ inUse }) => inUse === true, onEvict })
+      this.#entries[name] = new BoundedCache({}, { isInUse: ({ inUse }) => inUse === true, onEvict })
     }
   }
 
@@ -76,7 +76,7 @@ export class Results {
     const cost = policy.entryBytes + bytes
     const fits = this.#makeRoom(entry, cost)
     if (fits) this.#entries[entry.policy].set(entry.key, entry, cost)
-    else this.#onFull?.(policy)
+    else this.#onFull?.(policy, this.size(entry.policy))
     return fits
   }
 

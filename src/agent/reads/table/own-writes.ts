@@ -1,5 +1,5 @@
 /**
- * The rule for reading one's own writes: no kept result hides a write through this agent from a later read. Writes are
+ * The rule for reading one's own writes: no view or last known answer hides a write through this agent. Writes are
  * numbered, so that one holds back the views that it may change without visiting them, until an RPC has confirmed each.
  * In an outage nothing can be confirmed, so the last known answers lose what was deleted (deletions.ts).
  */

@@ -1,13 +1,14 @@
 /**
  * An agent's one table of results. An entry is the result of a method, its arguments and a token, and has the policy
- * that says why it is kept (core/live/entry-policies.ts). Four rules apply to them, each written once:
+ * that says why it is kept (core/live/entry-policies.ts). Four rules apply to the entries, each written once:
  *
- * | rule       | where              | `cache`       | `watch`   | `view`              | `answer`            |
- * |------------|--------------------|---------------|-----------|---------------------|---------------------|
- * | revocation | `authorize`        | at each use   | by server | as soon as reported | as soon as reported |
- * | own writes | own-writes.ts      | not promised  | likewise  | held until an RPC   | deletions applied   |
- * | age        | `ageMs`, `withAge` | reported      | reported  | at most 1.5 s       | at most `max_age`   |
- * | eviction   | core/live/results  | evicts        | refuses   | refuses             | evicts              |
+ * - Revocation (`authorize`, `revoke`). A `cache` entry is authorized at each use, and an `answer` when its token has
+ *   changed. A `view` is revoked with its token. The stream of a `watch` is reset by its server.
+ * - One's own writes (own-writes.ts). They hold back a `view` until an RPC has confirmed it, and remove from an `answer`
+ *   what they have deleted. As in Consul, a `cache` or `watch` entry catches up by itself.
+ * - Age (`ageMs`, `withAge`). Every reply reports it. A `view` stands in for an RPC only up to `STALENESS_MS_MAX`, and an
+ *   `answer` is served up to `max_age`.
+ * - Eviction (core/live/results.ts). A full policy evicts or refuses, and the budget of all caches evicts from any.
  *
  * A `conditional` entry needs only the last rule, since a server confirms each use of it.
  */
@@ -59,7 +60,7 @@ export class ResultTable extends Results {
 
   constructor(host: TableHost) {
     const report = limitReporter(host)
-    super({ onFull: ({ limit }) => limit && report(limit, { max: limit.max }) })
+    super({ onFull: ({ limit }, entries) => limit && report(limit, { entries, max: limit.max }) })
     this.#host = host
   }
 
