@@ -87,8 +87,8 @@ test('an outdated server is critical, and an outdated client agent a warning', (
     findings({ members: [current, member('old', { role, proconsul_ft: '12', proconsul_v: '0.6.0' })] })
       .filter(({ Check }) => Check === 'versions')
       .map(({ Severity, Evidence }) => [Severity, Evidence[0]])
-  assert.deepEqual(found('consul'), [['critical', 'old runs Proconsul 0.6.0']])
-  assert.deepEqual(found('node'), [['warning', 'old runs Proconsul 0.6.0']])
+  assert.deepEqual(found('consul'), [['critical', 'old runs Proconsul 0.6.0, feature level 12']])
+  assert.deepEqual(found('node'), [['warning', 'old runs Proconsul 0.6.0, feature level 12']])
 })
 
 test('a wrong clock explains the certificates that it refuses', () => {
