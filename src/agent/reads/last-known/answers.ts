@@ -1,7 +1,7 @@
 /**
- * The last known answers in the table of results, by token and query. Only results that found something are kept, so unknown names
- * take no space. A flood of names that do exist, as under a query template, stays on probation: an answer leaves that
- * when it is read again later.
+ * The last known answers in the table of results, by token and query. Only results that found something are kept, so
+ * unknown names take no space. A flood of names that do exist, as under a query template, stays under the policy
+ * `new-answer`, which an answer leaves when it is read again later.
  */
 
 import { detached, sizeOf } from '../../../base/cache/heap-size.ts'
