@@ -88,6 +88,8 @@ export const FEATURES = {
   'token-rotation': { title: 'token rotations', level: 14 },
   /** Only `consul acl team create` refuses it. A server without it ignores the rules, which then grant nothing. */
   'role-rules': { title: 'ACL rules for roles', level: 14 },
+  'service-failover': { title: 'failovers of services', level: 14 },
+  'kv-replication': { title: 'replicated KV prefixes', level: 14 },
   'acl-cas': { title: 'conditional ACL writes', isUngated: true },
 } as const satisfies Record<string, FeatureInfo>
 

@@ -244,6 +244,7 @@ const READS = {
   'Session.Get': SHAREABLE_READ,
   'Session.List': SHAREABLE_READ,
   'Session.NodeSessions': SHAREABLE_READ,
+  'Sites.Declarations': AUTHORITATIVE_READ,
   'Txn.Read': { ...READ, size: 'values' },
 } satisfies Partial<Table>
 

@@ -33,6 +33,7 @@ import type { ProxyQueryMethods } from './mesh/proxy-queries.ts'
 import type { VirtualIpMethods } from './mesh/virtual-ip.ts'
 import type { ExportedServicesMethods } from './peering/exported-services.ts'
 import type { PeeringMethods } from './peering/peering.ts'
+import type { DeclarationMethods } from './sites/declarations.ts'
 import type { TxnMethods } from './txn.ts'
 import type { WatchAge } from './watch-age.ts'
 import type { WriteId } from './write-id.ts'
@@ -47,6 +48,7 @@ export interface Methods
     HealthMethods,
     SharedNodeMethods,
     DrainMethods,
+    DeclarationMethods,
     HistoryMethods,
     SessionMethods,
     StatusMethods,

@@ -77,6 +77,8 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'ACL.ReplicationStatus': NO_PERMISSIONS,
   'ACL.WatchChanges': NO_PERMISSIONS,
 
+  'Sites.Declarations': ACL_WRITE,
+
   'KVS.Apply': requires('key:write'),
   'KVS.Get': requires('key:read'),
   // With acl.enable_key_list_policy, also denied without key:list.

@@ -20,6 +20,7 @@ import { ZERO_TIME } from '../../model/time.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { METHOD_PERMISSIONS, type Permission, type RequiredPermissions } from '../acl/required-permissions.ts'
+import { declareCommand } from '../store/sites/declarations.ts'
 import { samplePeeringRows } from '../store/testing/peering-samples.ts'
 import { methods } from './index.ts'
 
@@ -114,6 +115,7 @@ function withData() {
   ]
   const drains = absent.map((order) => cluster.call('Drain.Start', order).Drains[0]!.ID)
   const { AccessorID } = cluster.call('ACL.TokenSet', { ACLToken: { ...TOKEN, Description: SECRET } })
+  cluster.apply(declareCommand('dc1', 'prefix', 'copied/', { Prefix: 'copied/', ID: 'declared', Secret: SECRET }))
   return {
     cluster,
     ids: {

@@ -11,11 +11,13 @@ import type { Feature, FeatureUse } from '../../model/features.ts'
 import { list, type Version } from '../../model/fields.ts'
 import { DEFAULT_RANGES, RANGES_KEY } from '../../model/mesh/virtual-ranges.ts'
 import type { Args, Method } from '../../model/rpc.ts'
+import type { DeclarationKind } from '../../model/sites/declarations.ts'
 import type { TxnOp } from '../../model/txn.ts'
 import { hasRoleRules } from '../acl/rules.ts'
 import { isTemplate, usesConditions } from '../store/catalog/query-template.ts'
 import type { TableName, Tables } from '../store/engine/rows.ts'
 import { EXPIRY_CLOCK_KEY } from '../store/kv/expiry-clock.ts'
+import { kindPrefix } from '../store/sites/declarations.ts'
 
 export function tokenUse({ Name, TemplatedPolicies, Local }: AclToken): FeatureUse | undefined {
   // A server with names has templated policies too.
@@ -137,6 +139,10 @@ export function requestUse<M extends Method>(method: M, args: Args<M>): FeatureU
 
 export type RowUses = { readonly [T in TableName]?: (row: Tables[T]) => FeatureUse | undefined }
 
+const declared = (kind: DeclarationKind, feature: Feature): RowUses => ({
+  'system-metadata': ({ Key }) => (Key.startsWith(kindPrefix(kind)) ? { feature } : undefined),
+})
+
 /** The tables that can hold each feature, for the warning about a server that joins later. */
 export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'templated-policies': { 'acl-roles': roleUse, 'acl-tokens': tokenUse, 'acl-binding-rules': bindingRuleUse },
@@ -178,5 +184,7 @@ export const ROW_USES: Readonly<Record<Feature, RowUses>> = {
   'check-updates': {},
   'token-rotation': {},
   'role-rules': { 'acl-policies': ({ Rules }) => (hasRoleRules(Rules) ? { feature: 'role-rules' } : undefined) },
+  'service-failover': declared('failover', 'service-failover'),
+  'kv-replication': declared('prefix', 'kv-replication'),
   'acl-cas': {},
 }

@@ -29,6 +29,7 @@ import { virtualIpMethods } from './mesh/virtual-ip.ts'
 import { exportedServicesMethods } from './peering/exported-services.ts'
 import { peeringMethods } from './peering/peering.ts'
 import { peeringSecretMethods } from './peering/secrets.ts'
+import { declarationMethods } from './sites/declarations.ts'
 import type { MethodTable } from './table.ts'
 import { txnMethods } from './txn/txn.ts'
 
@@ -41,6 +42,7 @@ export const methods: MethodTable = {
   ...catalogMethods,
   ...agentlessMethods,
   ...drainMethods,
+  ...declarationMethods,
   ...healthMethods,
   ...healthHistoryMethods(),
   'History.List': { kind: 'handler' },

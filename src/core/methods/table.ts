@@ -159,7 +159,7 @@ export type ProposeInSteps<M extends Method> = (
  * A part of the state whose serialized writes read nothing that those of another part change. `mesh` has config
  * entries, intentions and virtual IPs.
  */
-export type WriteDomain = 'mesh' | 'peering' | 'featureGates' | 'kvRetention'
+export type WriteDomain = 'mesh' | 'peering' | 'featureGates' | 'kvRetention' | 'declarations'
 
 /** For a write whose `propose` may be too long for one tick. It is serialized, so that what it has read stays valid. */
 export function inSteps<M extends Method>(

@@ -42,3 +42,6 @@ export const FOUNDING_SEED = 'proconsul-seed'
 
 /** Starts the key of each drain, whose value is JSON (core/store/catalog/drain-records.ts). */
 export const DRAIN_PREFIX = 'proconsul-drain:'
+
+/** Starts the key of each declaration for all datacenters, whose value is JSON (core/store/sites/declarations.ts). */
+export const DECLARATION_PREFIX = 'proconsul-declared:'

@@ -158,6 +158,7 @@ import {
   replicaStepRequest,
 } from '../structs/replicas.ts'
 import { session, sessionRequest } from '../structs/session.ts'
+import { DECLARATION_CODECS } from '../structs/sites.ts'
 import { topReport, topRequest } from '../structs/top.ts'
 import { txnArgs, txnReadRequest, txnReadResponse, txnResponse } from '../structs/txn.ts'
 import { USE_CODECS } from '../structs/use.ts'
@@ -312,6 +313,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   ...AGENTLESS_CODECS,
   ...SHARED_NODE_CODECS,
   ...DRAIN_CODECS,
+  ...DECLARATION_CODECS,
   ...HISTORY_CODECS,
   ...USE_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },

@@ -182,6 +182,7 @@ export const QUERIES: { [M in Method]?: (gen: Gen) => Partial<Args<M>> } = {
   'FederationState.ListMeshGateways': none,
   'Operator.Backups': none,
   'Operator.FeatureGates': none,
+  'Sites.Declarations': none,
   'Internal.EnabledGates': none,
   'Operator.Usage': none,
   'Peering.List': none,

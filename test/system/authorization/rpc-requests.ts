@@ -208,6 +208,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'History.Notify': () => ({ Name: 'none' }),
   'History.Status': none,
   'Drain.Stop': () => ({ ID: 'none' }),
+  'Sites.Declarations': () => ({}),
   'Drain.List': (i) => ({ Node: i.pick(['', i.node()]), ServiceName: i.pick(['', i.service()]) }),
   'Agentless.Instances': (i) => ({
     Node: SHARED,

@@ -28,7 +28,13 @@ export function makeWriteQueues(host: OverloadHost): WriteQueues {
     all.push(turns)
     return serializeBy(turns)
   }
-  return { mesh: addQueue(), peering: addQueue(), featureGates: addQueue(), kvRetention: addQueue() }
+  return {
+    mesh: addQueue(),
+    peering: addQueue(),
+    featureGates: addQueue(),
+    kvRetention: addQueue(),
+    declarations: addQueue(),
+  }
 }
 
 function serializeBy(turns: Admission): Serialize {

@@ -29,6 +29,7 @@ import { AclInitDuty } from './acl.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
 import { apiGatewayDuty } from './api-gateways.ts'
 import { Autopilot, type AutopilotDeps } from './autopilot.ts'
+import { declarationsDuty } from './declarations.ts'
 import { drainsDuty } from './drains.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
@@ -118,7 +119,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
       log,
     }),
   )
-  const { replication, federation, aclReplication } = openReplication(agent, components, caller)
+  const { replication, federation, aclReplication, declarations } = openReplication(agent, components, caller)
   const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
   const aclInit = new AclInitDuty({
     config,
@@ -178,6 +179,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
 
   const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
   duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains, identity)
+  duties.push(declarations)
   const leadership = takeLeadership({
     config,
     host,
@@ -222,13 +224,17 @@ function openReplication(agent: LeaderDeps, components: LeadingServer, caller: P
   const federation = federationDuty({ config, host, store, caller, propose, token, internalToken, log })
   const aclLog = host.log.named('server').named('acl')
   const aclReplication = aclReplicationDuty({ config, host, store, caller, replica, tokens, copies, log: aclLog })
-  for (const duty of [replication, federation, aclReplication]) disposables.adopt(duty, stop)
+  const wanMembers = () => pools.wan?.serf.members() ?? []
+  const declarations = declarationsDuty({ config, host, store, caller, propose, token, wanMembers, log })
+  for (const duty of [replication, federation, aclReplication, declarations]) disposables.adopt(duty, stop)
+  pools.onMember('wan', declarations.recheck)
   tokens.onChange((kind) => {
     if (kind !== 'replication') return
     replication.restart()
     federation.restart()
+    declarations.restart()
   })
-  return { replication, federation, aclReplication }
+  return { replication, federation, aclReplication, declarations }
 }
 
 /** The duty that upgrades the state of older versions, once no server and no primary datacenter needs its old form. */

@@ -11,6 +11,7 @@ import { type ConfigEntry, completeEntry } from '../../../model/config-entries/c
 import { type Intention, NO_INTENTION } from '../../../model/mesh/intention.ts'
 import { NO_PROXY } from '../../../model/mesh/proxy.ts'
 import { ZERO_TIME } from '../../../model/time.ts'
+import { declareCommand } from '../../store/sites/declarations.ts'
 import { samplePeeringRows } from '../../store/testing/peering-samples.ts'
 import type { MethodTable } from '../table.ts'
 
@@ -93,6 +94,7 @@ export function permissionFixture(methods?: Partial<MethodTable>) {
   const State = { Datacenter: 'dc1', MeshGateways, UpdatedAt: ZERO_TIME, ...indexes }
   call('FederationState.Apply', { Op: 'upsert', State })
 
+  apply(declareCommand('dc1', 'prefix', 'copied/', { Prefix: 'copied/', ID: 'declared', Secret: 'secret' }))
   call('KVS.RetentionApply', { Op: 'set', Rule: RETENTION })
   for (const Key of ['app/kept', 'app/gone']) call('KVS.Apply', { Op: 'set', DirEnt: anEntry({ Key }) })
   call('KVS.Apply', { Op: 'delete', DirEnt: anEntry({ Key: 'app/gone' }) })

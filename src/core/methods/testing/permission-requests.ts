@@ -113,6 +113,7 @@ function catalogReads(): Requests {
       all: { ...drains, lacking: ['acl:read'] },
       'for an agent': { ...drains, Node: 'beta', ForAgent: true, lacking: ['service:read:cache', 'operator:read'] },
     },
+    'Sites.Declarations': { all: {} },
     'Coordinate.ListNodes': { all: {} },
     'Coordinate.Node': { all: { Node: 'ALPHA' } },
     'Internal.NodeInfo': { all: { Node: 'alpha' } },

@@ -5,7 +5,7 @@ import type { TableName, Tables, WriteTxn } from '../../../core/store/engine/row
 import { History } from '../../../core/store/kv-history/history.ts'
 import type { StoredDrain } from '../../../model/catalog/drain.ts'
 import { GATES_KEY, type GateSettings } from '../../../model/cluster/feature-gates.ts'
-import { DRAIN_PREFIX } from '../../../model/cluster/system-metadata.ts'
+import { DECLARATION_PREFIX, DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
 import type { Feature, FeatureUse } from '../../../model/features.ts'
 import { readArchive } from '../../../wire/archive/archive.ts'
 import { loadHistoryBlock } from '../../../wire/archive/kv-history.ts'
@@ -31,7 +31,7 @@ export const ROW_NAMES: { readonly [T in TableName]: ((row: Tables[T]) => string
   'acl-auth-methods': ({ Name }) => `auth method ${Name}`,
   'prepared-queries': ({ ID, Name }) => `query ${Name || ID}`,
   peerings: ({ Name }) => Name,
-  'system-metadata': ({ Key, Value }) => (Key.startsWith(DRAIN_PREFIX) ? drainName(JSON.parse(Value)) : ''),
+  'system-metadata': metadataName,
   index: () => '',
   kvs: null,
   tombstones: null,
@@ -61,6 +61,11 @@ export const ROW_NAMES: { readonly [T in TableName]: ((row: Tables[T]) => string
 }
 
 const drainName = ({ Node, ServiceID }: StoredDrain) => (ServiceID ? `${ServiceID} on ${Node}` : `node ${Node}`)
+
+function metadataName({ Key, Value }: SystemMetadata): string {
+  if (Key.startsWith(DRAIN_PREFIX)) return drainName(JSON.parse(Value))
+  return Key.startsWith(DECLARATION_PREFIX) ? Key.slice(Key.indexOf(':', DECLARATION_PREFIX.length) + 1) : ''
+}
 
 type UseOf = (row: unknown) => FeatureUse | undefined
 const USES_BY_TABLE = Map.groupBy(

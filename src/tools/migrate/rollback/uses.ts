@@ -47,6 +47,8 @@ export const FATES: Readonly<Record<Feature, Fate>> = {
   'check-updates': NEGOTIATED,
   'token-rotation': { notStored: "Consul drops the successor's ID, and ends a rotated token on time" },
   'role-rules': { stored: 'Consul ignores them, so only a token with acl:write can then manage the tokens of teams' },
+  'service-failover': { stored: 'Consul answers only with local instances, so remove the declarations' },
+  'kv-replication': { stored: 'Consul stops copying, and accepts writes to the copies, so remove the declarations' },
   'acl-cas': IN_REQUESTS,
 }
 
