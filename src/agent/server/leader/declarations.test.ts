@@ -12,9 +12,10 @@ import { FEATURE_LEVEL, FEATURE_TAG } from '../../../model/features.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import { declarationsDuty } from './declarations.ts'
 
-const server = (tags: object) => ({ name: 's', status: 'alive', tags: { role: 'consul', dc: 'dc1', ...tags } })
+const TAGS = { role: 'consul', dc: 'dc1', build: '1.16.4', port: '8300', vsn: '2' }
+const server = (tags: object) => ({ name: 's', status: 'alive', tags: { ...TAGS, ...tags } })
 const OURS = server({ [LOG_TAG]: '1', [FEATURE_TAG]: `${FEATURE_LEVEL}` }) as TaggedMember
-const CONSUL = server({ build: '1.16.4' }) as TaggedMember
+const CONSUL = server({}) as TaggedMember
 const prefix = (name: string, Value = '{}') => ({ Key: `proconsul-declared:prefix:${name}`, Value })
 const settle = () => new Promise((done) => setImmediate(done))
 
