@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseIdentity } from '../../model/cluster/identity.ts'
-import { decideIdentity, type IdentityFacts } from './identity.ts'
+import { canElectApart, decideIdentity, type IdentityFacts } from './identity.ts'
 
 const [OWN, FOREIGN, DATA, DRAWN] = ['a', 'b', 'c', 'd'].map((digit) => digit.repeat(16)) as [
   string,
@@ -48,4 +48,12 @@ test('the ID of a server that is no peer counts only if the state records it', (
   const others = { s2: CURRENT, left: { ...CURRENT, proconsul_cluster: OWN } }
   assert.equal(decide({}, others).id, DRAWN)
   assert.equal(decide({ recorded: { ClusterID: OWN, DataID: DATA, Servers: ['left'] } }, others).id, OWN)
+})
+
+test('a server without a leader is of another cluster only if its own peers can elect one', () => {
+  const own = [{ address: 'ours' }]
+  const members = ['ours', 'a', 'b'].map((address) => ({ address, alive: true })).concat({ address: 'c', alive: false })
+  const isApart = (...peers: string[]) => canElectApart(peers, own, members)
+  assert.deepEqual([isApart('a'), isApart('a', 'b', 'c')], [true, true])
+  assert.deepEqual([isApart(), isApart('a', 'c', 'gone'), isApart('a', 'b', 'ours')], [false, false, false])
 })

@@ -39,3 +39,17 @@ function findClusterId({ recorded, peers, gossiped }: IdentityFacts, draw: () =>
   const isOwnRecord = recorded.Servers.some((id) => gossiped.has(id))
   return (isOwnRecord && recorded.ClusterID) || draw()
 }
+
+/**
+ * Whether the Raft peers that a server reports are none of this cluster's, and have a quorum alive. A rightful server
+ * that has been away while all others were replaced has none, and so is not shut out.
+ */
+export function canElectApart(
+  theirPeers: readonly string[],
+  ownPeers: readonly { address: string }[],
+  members: readonly { address: string; alive: boolean }[],
+): boolean {
+  if (ownPeers.some(({ address }) => theirPeers.includes(address))) return false
+  const live = theirPeers.filter((peer) => members.some(({ address, alive }) => alive && address === peer))
+  return 2 * live.length > theirPeers.length
+}

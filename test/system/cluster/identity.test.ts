@@ -92,7 +92,8 @@ test('a cluster with an ID and one without keep their data when they are joined'
   }
   // Two servers in bootstrap mode would not add each other anyway.
   await start('old', ['-server'], REAL_CONSUL)
-  await until('old leads', async () => Boolean(await get('old', '/v1/status/leader')))
+  // It joins before it has elected itself, which takes it at least 5 s.
+  await until('old listens', async () => (await get('old', '/v1/status/peers')).length === 1)
   assert.equal((await cli('old', 'join', addressOf('ours'))).code, 0)
   await until('doctor reports it', async () => (await cli('ours', 'doctor')).stdout.includes('unidentified'))
   for (const name of ['ours', 'old']) assert.deepEqual(await get(name, '/v1/kv/?keys'), [name])

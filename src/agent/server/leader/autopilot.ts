@@ -23,6 +23,7 @@ import {
   serverOf,
 } from '../../../core/leader/autopilot.ts'
 import { assess, type ClusterHealth, type HealthSummary } from '../../../core/leader/health.ts'
+import { canElectApart } from '../../../core/leader/identity.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import { every } from '../../../host/sleep.ts'
@@ -220,14 +221,22 @@ export class Autopilot implements Duty {
     return regains ? { ...change, kind: 'add-voter' } : change
   }
 
-  /** Whether a server without a cluster ID has the leader of another cluster. The next reconciliation asks again. */
+  /**
+   * Whether a server without a cluster ID has the leader of another cluster, or is about to elect one. The next
+   * reconciliation asks again.
+   */
   async #followsStranger(member: SerfMember, { name, address }: ServerIdentity): Promise<boolean> {
     const { identity, pool, config } = this.#deps
     const mayHaveLog = !hasFeatureLevel(member) || DATA_TAG in member.tags
     if (identity.clusterId === '' || CLUSTER_TAG in member.tags || !mayHaveLog) return false
     const request = { Datacenter: config.datacenter }
-    const leader = await pool.call(address, 'Status.Leader', request, { timeoutMs: HEALTH_MS }).catch(() => '')
-    if (leader === '' || !identity.isStranger(leader)) return false
+    const [leader, theirPeers] = await Promise.all([
+      pool.call(address, 'Status.Leader', request, { timeoutMs: HEALTH_MS }).catch(() => ''),
+      pool.call(address, 'Status.Peers', request, { timeoutMs: HEALTH_MS }).catch(() => []),
+    ])
+    const isApart =
+      leader === '' ? canElectApart(theirPeers ?? [], this.#peers(), this.#servers()) : identity.isStranger(leader)
+    if (!isApart) return false
     identity.onRefused(NO_ID, `${name} (${address})`)
     return true
   }
