@@ -15,6 +15,7 @@ import { type DiscoveryChains, makeDiscoveryChains } from './endpoints/discovery
 import { type Drains, makeDrains } from './endpoints/drain.ts'
 import { type Enrollment, makeEnrollment } from './endpoints/enrollment.ts'
 import { type Events, makeEvents } from './endpoints/event.ts'
+import { type Failovers, makeFailovers } from './endpoints/failover.ts'
 import { type Health, makeHealth } from './endpoints/health.ts'
 import { type History, makeHistory } from './endpoints/history.ts'
 import { type Intentions, makeIntentions } from './endpoints/intention.ts'
@@ -53,6 +54,8 @@ export interface Consul {
   catalog: Catalog
   /** Takes instances and nodes out of service. A Proconsul extension. */
   drains: Drains
+  /** Declares the services whose lookups fail over to other datacenters. A Proconsul extension. */
+  failover: Failovers
   health: Health
   /** What has happened to services and nodes. A Proconsul extension. */
   history: History
@@ -126,6 +129,7 @@ export function makeConsul(options: WithTokenSource<ClientOptions> = {}, routes?
     kv,
     catalog,
     drains: makeDrains(caller),
+    failover: makeFailovers(caller),
     health,
     history: makeHistory(caller),
     callers: makeCallers(caller),

@@ -126,6 +126,7 @@ export type { ChainOverrides, DiscoveryChain, DiscoveryChains } from './endpoint
 export type { Drain, DrainRequest, Drains, StartedDrains } from './endpoints/drain.ts'
 export type { ConfirmationRequest, Enrollment, JoinTokenRequest, RotationRequest } from './endpoints/enrollment.ts'
 export type { EventInput, Events, UserEvent } from './endpoints/event.ts'
+export type { FailedOver, FailoverRequest, Failovers, ListedFailover, ServiceFailover } from './endpoints/failover.ts'
 export type { CheckServiceNode, Health, HealthCheck, InstanceFilters } from './endpoints/health.ts'
 export type {
   DestinationStatus,

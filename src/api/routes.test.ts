@@ -160,6 +160,9 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'drains.start': ({ drains }) => drains.start({ Node: 'n', Reason: 'r' }),
   'drains.list': ({ drains }) => drains.list({ node: 'n', service: 's' }),
   'drains.stop': ({ drains }) => drains.stop('d'),
+  'failover.list': ({ failover }) => failover.list({ service: 's' }),
+  'failover.set': ({ failover }) => failover.set({ Service: 's', Datacenters: ['dc2'], Tags: ['t'] }),
+  'failover.delete': ({ failover }) => failover.delete('s'),
   'catalog.monitors': ({ catalog }) => [
     catalog.monitors({ service: 's' }),
     catalog.monitors({ node: 'n', serviceId: 's' }),

@@ -190,6 +190,9 @@ const READS = {
   'Coordinate.Node': READ,
   'DiscoveryChain.Get': READ,
   'Drain.List': READ,
+  'Failover.List': READ,
+  // It has no token, and is repeated at most ten times a second. If it were limited, a flood of reads would end failovers.
+  'Failover.Updates': { ...READ, size: 'small', rate: 'exempt', isUrgent: always },
   'FederationState.Get': READ,
   'FederationState.List': AUTHORITATIVE_READ,
   'FederationState.ListMeshGateways': READ,
@@ -280,6 +283,8 @@ const WRITES = {
   // Operators take instances out of service during incidents, when the servers may be overloaded too.
   'Drain.Start': { ...WRITE, isUrgent: always, changes: 'data' },
   'Drain.Stop': { ...WRITE, isUrgent: always, changes: 'data' },
+  'Failover.Delete': { ...WRITE, datacenter: 'primary', changes: 'data' },
+  'Failover.Set': { ...WRITE, datacenter: 'primary', changes: 'data' },
   'FederationState.Apply': { ...WRITE, datacenter: 'primary', size: 'registration' },
   'Intention.Apply': { ...WRITE, datacenter: 'primary', revokes: always },
   'Internal.AssignManualServiceVIPs': WRITE,

@@ -195,6 +195,12 @@ export const BODIES: Partial<Record<SchemaName, Descriptions>> = {
     Force: 'Drains even the last healthy instance, or a target that is named in full and is not registered.',
     DryRun: 'Only reports what would be drained.',
   }),
+  FailoverRequest: section('Failover request', {
+    Service: 'Optional. It must equal the name in the URL.',
+    Datacenters: 'The targets in order of preference. A datacenter skips itself.',
+    Nearest: 'Instead of `Datacenters`: all other datacenters, by round-trip time.',
+    Tags: 'Lookups with these tags fail over too.',
+  }),
   FeatureGateSetting: section('Feature gate setting', { Enabled: 'Whether the gate is on.' }),
   JoinTokenRequest: section('Join token request', {
     Role: 'What the machine becomes. The default is `client`.',

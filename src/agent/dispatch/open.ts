@@ -172,6 +172,7 @@ function environment(
     datacenter: config.datacenter,
     node: config.nodeName,
     limits: config.repetitionLimits,
+    datacenters: () => forwarding.router.datacenters(),
     keepsZeroWeights: config.keepsZeroWeights,
     sessionTtlMin: config.sessionTtlMin,
     get tokens() {

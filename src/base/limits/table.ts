@@ -82,6 +82,16 @@ export const DUMPED_CHECKS_MAX = limit(
 /** Each execution interpolates them in one step. */
 export const TEMPLATE_CHARS_MAX = limit(64 << 10, 'characters in the strings of a query template', '500')
 
+// Failovers.
+
+/** A leader names them all in one request to each target. */
+export const FAILOVERS_MAX = limit(1000, 'services with a failover', '500')
+export const FAILOVER_NAME_BYTES_MAX = limit(128, 'bytes in the service name or a tag of a failover', '400')
+/** Each change of the service is examined for each. */
+export const FAILOVER_TAGS_MAX = limit(16, 'tags of a failover', '400')
+/** Every datacenter stores the instances of each. */
+export const FAILOVER_DATACENTERS_MAX = limit(32, 'datacenters that a failover names', '400')
+
 // Drains.
 
 /** The leader reviews them in one step. */

@@ -132,6 +132,12 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Drain.Stop': requires('node:write', 'service:write'),
   'Drain.List': filters('node:read', 'service:read', 'operator:read', 'acl:read'),
 
+  'Failover.Set': requires('service:write'),
+  'Failover.Delete': requires('service:write'),
+  'Failover.List': filters('service:read'),
+  // Each service needs the secret of its declaration.
+  'Failover.Updates': NO_PERMISSIONS,
+
   'History.List': filters('node:read', 'service:read', 'operator:read', 'acl:read'),
   'History.Notify': requires('operator:write'),
   'History.Status': OPERATOR_READ,

@@ -116,6 +116,7 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
   'Agentless.Instances': agentlessUse,
   // Drains can still be listed and stopped once an older server has joined.
   'Drain.Start': () => DRAIN_USE,
+  'Failover.Set': () => ({ feature: 'service-failover', federated: true }),
   'KVS.History': historyUse,
   'KVS.Deleted': historyUse,
   'KVS.GetAt': historyUse,

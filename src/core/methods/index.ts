@@ -30,6 +30,7 @@ import { exportedServicesMethods } from './peering/exported-services.ts'
 import { peeringMethods } from './peering/peering.ts'
 import { peeringSecretMethods } from './peering/secrets.ts'
 import { declarationMethods } from './sites/declarations.ts'
+import { failoverMethods } from './sites/failover.ts'
 import type { MethodTable } from './table.ts'
 import { txnMethods } from './txn/txn.ts'
 
@@ -43,6 +44,7 @@ export const methods: MethodTable = {
   ...agentlessMethods,
   ...drainMethods,
   ...declarationMethods,
+  ...failoverMethods,
   ...healthMethods,
   ...healthHistoryMethods(),
   'History.List': { kind: 'handler' },

@@ -49,6 +49,8 @@ export interface Env {
   /** The server's own datacenter and node name. */
   datacenter: string
   node: string
+  /** The datacenters that this server knows. */
+  datacenters?(): readonly string[]
   /** Which tokens this datacenter may write: all, only local ones, or none. */
   tokens?: 'all' | 'local' | 'none'
   /**

@@ -41,6 +41,7 @@ import {
   applyTrustBundleWrite,
 } from './peering/peering.ts'
 import { applyResource } from './peering/resource.ts'
+import { raiseFailoverIndexes } from './sites/failover.ts'
 import { applySystemMetadata } from './system-metadata.ts'
 import { applyTxn } from './txn.ts'
 
@@ -117,6 +118,7 @@ export function startCommand(txn: WriteTxn, index: Index, command: Command): Res
     case 'SystemMetadata': {
       const result = applySystemMetadata(txn, index, command.body)
       if (command.body.Entry?.Key === KEEP_LISTED_SERVICES) convertListedServices(txn, index)
+      raiseFailoverIndexes(txn, index, command.body.Entry?.Key ?? '')
       return result
     }
     case 'PeeringWrite':

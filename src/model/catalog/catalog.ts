@@ -100,6 +100,8 @@ export interface ServiceSpecificRequest extends QueryOptions, ToDatacenter, Merg
   APIGateway?: boolean
   /** Sent by client agents from Consul 1.19: 1 omits critical instances, and 2 all but the passing ones. */
   HealthFilterType?: number
+  /** Set for a plain lookup, which may fail over (model/sites/failover.ts). Consul ignores it. */
+  Failover?: number
 }
 
 export interface IndexedNodes extends QueryMeta {

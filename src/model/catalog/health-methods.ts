@@ -23,6 +23,8 @@ export interface IndexedHealthChecks extends QueryMeta {
 
 export interface IndexedCheckServiceNodes extends QueryMeta {
   Nodes: CheckServiceNode[] | null
+  /** Set if the lookup has failed over: the instances are those of this datacenter. */
+  Datacenter?: string
   /** The result came from the streaming backend. Never sent on the wire. */
   streamed?: true
 }

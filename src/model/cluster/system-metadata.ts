@@ -45,3 +45,9 @@ export const DRAIN_PREFIX = 'proconsul-drain:'
 
 /** Starts the key of each declaration for all datacenters, whose value is JSON (core/store/sites/declarations.ts). */
 export const DECLARATION_PREFIX = 'proconsul-declared:'
+
+/** Starts the key of each healthy instance of a failover's target, whose value is JSON (core/store/sites/failover.ts). */
+export const FAILOVER_ROW_PREFIX = 'proconsul-failover:'
+/** The targets of failovers that can be reached, as JSON, and when a leader last vouched for that. */
+export const FAILOVER_TARGETS = 'proconsul-failover-targets'
+export const FAILOVER_VOUCHED = 'proconsul-failover-vouched'

@@ -78,6 +78,7 @@ import { diagnoseReply, diagnoseRequest } from '../structs/diagnostics.ts'
 import { discoveryChainRequest, discoveryChainResponse } from '../structs/discovery-chain.ts'
 import { DRAIN_CODECS } from '../structs/drain.ts'
 import { ENROLLMENT_CODECS } from '../structs/enrollment.ts'
+import { FAILOVER_CODECS } from '../structs/failover.ts'
 import {
   featureGateSetResponse,
   indexedEnabledGates,
@@ -211,6 +212,7 @@ const SERVICE_SPECIFIC = {
   Ingress: bool,
   APIGateway: sparse(bool),
   HealthFilterType: sparse(int),
+  Failover: sparse(int),
   MergeCentralConfig: sparse(bool),
 }
 const serviceSpecific = struct<ServiceSpecificRequest>(SERVICE_SPECIFIC)
@@ -265,6 +267,7 @@ const indexedHealthChecks = struct<IndexedHealthChecks & Consistency>({
 const indexedCheckServiceNodes = struct<Omit<IndexedCheckServiceNodes, 'streamed'> & Consistency>({
   ...QUERY_META,
   Nodes: list(checkServiceNode),
+  Datacenter: sparse(text),
 })
 const indexedDirEntries = struct<IndexedDirEntries & Consistency>({ ...QUERY_META, Entries: list(dirEntry) })
 const indexedKeyList = struct<IndexedKeyList & Consistency>({ ...QUERY_META, Keys: list(text) })
@@ -315,6 +318,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   ...DRAIN_CODECS,
   ...DECLARATION_CODECS,
   ...HISTORY_CODECS,
+  ...FAILOVER_CODECS,
   ...USE_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },

@@ -83,7 +83,7 @@ export const indexedNodeDump = struct<IndexedNodeDump & Consistency>({
   ImportedDump: sparse(filled(list(nodeInfo), () => [])),
 })
 
-export const indexedInstances = struct<Omit<IndexedInstances, 'streamed'> & Consistency>({
+export const indexedInstances = struct<Omit<IndexedInstances, 'streamed' | 'Datacenter'> & Consistency>({
   ...QUERY_META,
   Summaries: sparse(listOf(serviceSummary)),
   Nodes: list(checkServiceNode),

@@ -209,6 +209,10 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'History.Status': none,
   'Drain.Stop': () => ({ ID: 'none' }),
   'Sites.Declarations': () => ({}),
+  'Failover.Set': (i) => ({ Service: i.service(), Datacenters: [], Nearest: true, Tags: [] }),
+  'Failover.Delete': (i) => ({ Service: i.service() }),
+  'Failover.List': (i) => ({ Service: i.pick(['', i.service()]) }),
+  'Failover.Updates': (i) => ({ Services: [{ Service: i.service(), Secret: '', Version: '', Index: 0 }] }),
   'Drain.List': (i) => ({ Node: i.pick(['', i.node()]), ServiceName: i.pick(['', i.service()]) }),
   'Agentless.Instances': (i) => ({
     Node: SHARED,

@@ -32,6 +32,7 @@ import {
 } from './catalog.ts'
 import { coordinateDatacenters, coordinateNode, coordinateNodes, coordinateUpdate } from './coordinate.ts'
 import { drains, stopDrain } from './drains.ts'
+import { failover, failovers } from './failovers.ts'
 import { checksInState, connectHealth, ingressHealth, nodeChecks, serviceChecks, serviceHealth } from './health.ts'
 import { history, historyStatus, testNotification } from './history.ts'
 import { queries, query } from './query.ts'
@@ -108,6 +109,33 @@ export const CATALOG_ENDPOINTS: readonly Endpoint[] = [
         permission: viaRpc('Drain.Stop'),
         parameters: ['dc'],
         statuses: { 404: { description: 'There is no such drain', response: 'text' } },
+      },
+    },
+  },
+  get('/v1/failovers', failovers, {
+    summary: 'List the services whose lookups fail over, and where each is answered from',
+    permission: viaRpc('Failover.List'),
+    parameters: [...BLOCKING_PARAMS, 'service'],
+    response: 'Failover[]',
+    headers: CONSISTENCY_HEADERS,
+    blocking: true,
+  }),
+  {
+    path: '/v1/failover/{service}',
+    handler: failover,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      PUT: {
+        summary: 'Declare the failover of a service, for all datacenters',
+        permission: viaRpc('Failover.Set'),
+        parameters: ['dc'],
+        body: 'FailoverRequest',
+      },
+      DELETE: {
+        summary: 'Remove the failover of a service',
+        permission: viaRpc('Failover.Delete'),
+        parameters: ['dc'],
+        statuses: { 404: { description: 'The service has no failover', response: 'text' } },
       },
     },
   },

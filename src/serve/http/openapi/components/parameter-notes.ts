@@ -11,6 +11,7 @@ export const PARAMETER_NOTES: Readonly<Record<string, string>> = {
   'PUT /v1/catalog/renew/{check}?node': "Name of the check's node; required",
   'GET /v1/catalog/monitors?node': 'Return only the checks of this node',
   'GET /v1/catalog/monitors?service': 'Return only the checks of this service',
+  'GET /v1/failovers?service': 'Return only the failover of this service',
   'GET /v1/drains?node': 'Return only the drains of this node and of its instances',
   'GET /v1/drains?service': 'Return only the drains of the instances of this service',
   'GET /v1/callers?accessor': 'Accessor ID of a token. Give exactly one of service, key and accessor',

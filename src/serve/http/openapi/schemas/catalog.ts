@@ -169,6 +169,15 @@ export const CATALOG_SCHEMAS = {
     ['Reason'],
   ),
   StartedDrains: object({ Drains: list(ref('Drain')), LastHealthy: list(string) }),
+  Failover: object({
+    Service: string,
+    Datacenters: list(string),
+    Nearest: boolean,
+    Tags: list(string),
+    FailedOver: list(object({ Tag: string, Datacenter: string, OnlyPassing: boolean }, ['OnlyPassing'])),
+    Reachable: list(string),
+  }),
+  FailoverRequest: body({ Service: string, Datacenters: list(string), Nearest: boolean, Tags: list(string) }, []),
   HistoryEvent: object(
     {
       ID: string,
