@@ -43,9 +43,11 @@ import { openChecker } from './server/agentless/open-checker.ts'
 import { openServerBackups } from './server/backup/open.ts'
 import { startFounding } from './server/founding.ts'
 import { recordHistory, serveHistory } from './server/history/open.ts'
+import { openKvReplication } from './server/kv-replication/open.ts'
 import { healthMetricsDuty } from './server/leader/health-metrics.ts'
 import { keyExpiryDuty } from './server/leader/kv-expiry.ts'
 import { openLeader } from './server/leader/open.ts'
+import { primaryCaller } from './server/leader/primary-caller.ts'
 import { openReplicas } from './server/replicas/open.ts'
 import { openUseRecord } from './server/use/open.ts'
 import { openReadWorkers } from './server/workers/open.ts'
@@ -159,6 +161,16 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const backups = await openServerBackups(agent, { raft, pools, snapshots, local, internalToken })
   const replicas = openReplicas(agent, { raft, snapshots, pools, forwarding, acls, dispatch })
   const history = await serveHistory(agent, { raft, pools, authorize: acls.authorize, journal })
+  const kvReplication = openKvReplication(
+    {
+      config: agent.config,
+      host,
+      raft,
+      caller: primaryCaller({ config: agent.config, caller: dispatch, servers: pools.lanServers }),
+      log: host.log.named('server').named('replication'),
+    },
+    acls.authorize,
+  )
   const duties = [
     disposables.adopt(peering.duty, stop),
     keyExpiry,
@@ -166,6 +178,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     backups,
     history.duty,
     replicas.duty,
+    disposables.adopt(kvReplication.duty, stop),
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
   ]
@@ -196,6 +209,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     ...agentless.handlers,
     ...history.handlers,
     ...replicas.handlers,
+    ...kvReplication.handlers,
     ...use.handlers,
     ...(enrollment?.handlers ?? unenrolledHandlers(nodeName, acls.authorize)),
   }

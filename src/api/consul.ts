@@ -28,6 +28,7 @@ import { makeSnapshots, type Snapshots } from './endpoints/snapshot.ts'
 import { makeStatus, type Status } from './endpoints/status.ts'
 import { makeTxn, type Txn } from './endpoints/txn.ts'
 import { type KV, makeKV } from './kv/kv.ts'
+import { type KVReplications, makeKVReplications } from './kv/replication.ts'
 import type { Announced, AnnounceOptions } from './services/announce.ts'
 import { announce } from './services/announce-on-agent.ts'
 import type { DiscoverOptions, Discovery } from './services/discover.ts'
@@ -50,6 +51,7 @@ import type { WatchPrefixOptions } from './watching/watch-prefix.ts'
 
 export interface Consul {
   kv: KV
+  kvReplication: KVReplications
   catalog: Catalog
   /** Takes instances and nodes out of service. A Proconsul extension. */
   drains: Drains
@@ -124,6 +126,7 @@ export function makeConsul(options: WithTokenSource<ClientOptions> = {}, routes?
   const session = makeSessions(caller)
   return {
     kv,
+    kvReplication: makeKVReplications(caller),
     catalog,
     drains: makeDrains(caller),
     health,

@@ -190,6 +190,7 @@ export type {
 export { HistoryGoneError } from './kv/history.ts'
 export type { DeleteOptions, FencedWrite, KV, KVPair, PutOptions } from './kv/kv.ts'
 export type { KVPages, Page, PageOptions, ScanOptions } from './kv/pages.ts'
+export type { KVConflict, KVReplication, KVReplicationState, KVReplications, KVSetAside } from './kv/replication.ts'
 export type { Announced, AnnounceOptions, InstanceChanges } from './services/announce.ts'
 export type { DiscoverOptions, Discovery, Instance } from './services/discover.ts'
 export type {

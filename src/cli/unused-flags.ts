@@ -13,7 +13,7 @@ const OWN_COMMANDS = [
   ...['kv restore', 'kv retention', 'migrate', 'notify', 'operator agentless', 'operator autopilot dismiss'],
   ...['operator raft skip-entry', 'operator replicas', 'operator top', 'restart', 'services heartbeat'],
   ...['services list', 'session', 'snapshot decrypt', 'snapshot serve', 'status', 'wait'],
-  ...['acl team', 'acl token rotate', 'callers'],
+  ...['acl team', 'acl token rotate', 'callers', 'kv replicate'],
 ]
 
 /** Those that let any server answer with `-stale`. The others write, or ask the leader or the agent. */

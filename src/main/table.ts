@@ -60,6 +60,7 @@ const keygen = () => import('../cli/commands/keygen.ts')
 const keyring = () => import('../cli/commands/keyring.ts')
 const kv = () => import('../cli/commands/kv.ts')
 const kvHistory = () => import('../cli/commands/kv-history.ts')
+const kvReplicate = () => import('../cli/commands/kv-replicate.ts')
 const kvRestore = () => import('../cli/commands/kv-restore.ts')
 const kvTransfer = () => import('../cli/commands/kv-transfer.ts')
 const leave = () => import('../cli/commands/leave.ts')
@@ -230,6 +231,7 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'kv import': { synopsis: 'Write the keys of a JSON export', module: kvTransfer },
   'kv purge': { synopsis: 'Remove the earlier versions of keys', module: kvRestore },
   'kv put': { synopsis: 'Write a key', module: kv },
+  'kv replicate': { synopsis: 'Copy a prefix to all datacenters', module: kvReplicate },
   'kv restore': { synopsis: 'Put keys back as they were', module: kvRestore },
   'kv retention': { synopsis: 'Show or set how much history is kept', module: kvRestore },
   leave: { synopsis: 'Gracefully leaves the Consul cluster and shuts down', module: leave },

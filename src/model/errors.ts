@@ -41,6 +41,9 @@ export const ERRORS = {
   },
   /** A read of the KV history names an index that the server has not applied. */
   'future-index': { text: 'the index is in the future', status: 400 },
+  /** A write to a replicated prefix in a secondary datacenter. Clients would parse a transaction's 409 as JSON. */
+  'read-only-copy': { text: 'is a read-only copy from the primary datacenter', status: 400 },
+  'prefix-overlap': { text: 'overlaps the replicated prefix', status: 409 },
   'query-not-found': { text: 'Query not found', status: 404 },
   /** Leadership was lost during the write, so its outcome is unknown. */
   'leadership-lost': { text: 'leadership lost while committing log', status: 500 },

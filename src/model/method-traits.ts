@@ -283,6 +283,7 @@ const WRITES = {
   'FederationState.Apply': { ...WRITE, datacenter: 'primary', size: 'registration' },
   'Intention.Apply': { ...WRITE, datacenter: 'primary', revokes: always },
   'Internal.AssignManualServiceVIPs': WRITE,
+  'KVReplication.Apply': { ...WRITE, datacenter: 'primary' },
   'KVS.Apply': { ...WRITE, direct: 'when-busy', size: 'values', revokes: ({ Op }) => Op === 'unlock', changes: 'kv' },
   'KVS.Purge': WRITE,
   'KVS.RetentionApply': WRITE,
@@ -350,6 +351,9 @@ const HANDLERS = {
   'History.Status': { ...OPERATOR_READ, retry: 'repeatable' },
   'Internal.EventFire': { ...SINGLE_ATTEMPT, server: 'any' },
   'Internal.KeyringOperation': LOCAL_READ,
+  'KVReplication.List': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
+  // The secret of a declaration stands in for a token.
+  'KVReplication.Pull': { ...LEADER_READ, retry: 'repeatable', size: 'small' },
   'KVS.Restore': { ...WRITE, changes: 'data' },
   'Operator.AutopilotGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.AutopilotState': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },

@@ -34,6 +34,7 @@ import type { VirtualIpMethods } from './mesh/virtual-ip.ts'
 import type { ExportedServicesMethods } from './peering/exported-services.ts'
 import type { PeeringMethods } from './peering/peering.ts'
 import type { DeclarationMethods } from './sites/declarations.ts'
+import type { KVReplicationMethods } from './sites/kv-replication.ts'
 import type { TxnMethods } from './txn.ts'
 import type { WatchAge } from './watch-age.ts'
 import type { WriteId } from './write-id.ts'
@@ -51,6 +52,7 @@ export interface Methods
     DeclarationMethods,
     HistoryMethods,
     SessionMethods,
+    KVReplicationMethods,
     StatusMethods,
     EventMethods,
     ConfigEntryMethods,

@@ -82,6 +82,7 @@ const MAY_IMPORT: Record<string, string[]> = {
   ],
   'core/history': ['base', 'model', 'core/store', 'core/acl', 'core/filter', 'core/methods'],
   'core/use': ['base', 'model', 'core/store', 'core/acl', 'core/methods'],
+  'core/kv-replication': ['base', 'model', 'core/store', 'core/acl'],
   'core/xds': ['base', 'model', 'core/mesh', 'core/dns', 'core/discovery-chain', 'core/filter'],
   'core/mesh': ['base', 'model', 'core/acl'],
   'core/leader': ['base', 'model', 'core/store', 'core/gossip', 'core/mesh'],

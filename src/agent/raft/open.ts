@@ -98,6 +98,7 @@ export interface RaftState extends Pick<OpenedState, 'store' | 'snapshots' | 're
   marks: EntryMarks
   exactlyOnce: Proposer['exactlyOnce']
   pendingWrites: Proposer['pendingWrites']
+  copyGuard: Proposer['copyGuard']
   lockDelays: Pick<LockDelays, 'isDelayed' | 'delayedHolders'>
   logRoom: LogRoom
   /** Whether all servers load exact snapshots (`encodeState`). */
@@ -224,7 +225,7 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
       log: log.named('snapshot'),
     }),
   )
-  const { propose, exactlyOnce, pendingWrites } = makeProposer({ host, config, store, replica, memory, writeMemory })
+  const { propose, ...stages } = makeProposer({ host, config, store, replica, memory, writeMemory })
   return {
     start: () => replica.start(isNew && initialServers !== undefined ? { servers: initialServers } : null),
     id: self.id,
@@ -235,9 +236,8 @@ export async function openRaft(agent: RaftDeps, dialer: Host, cluster?: Server[]
     chunks,
     replica: { ...replica, propose },
     identity,
-    exactlyOnce,
+    ...stages,
     marks,
-    pendingWrites,
     lockDelays,
     logRoom: watchGrowth(host, memory, rows, replica, raft.logSize()),
     seed,

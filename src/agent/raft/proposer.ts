@@ -7,6 +7,7 @@ import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import type { MemoryWatch } from '../telemetry/memory.ts'
+import { CopyGuard } from './copy-guard.ts'
 import { ExactlyOnce } from './exactly-once.ts'
 import { limitGrowth } from './growth.ts'
 import { trackPendingLocks } from './pending-locks.ts'
@@ -18,7 +19,7 @@ import { addStamps } from './stamps.ts'
 
 export interface ProposerDeps {
   host: Host
-  config: Pick<RuntimeConfig, 'agentless' | 'dev' | 'historyEnabled'>
+  config: Pick<RuntimeConfig, 'agentless' | 'dev' | 'historyEnabled' | 'datacenter' | 'primaryDatacenter'>
   store: Store
   replica: Pick<Replica, 'propose'>
   memory: MemoryWatch
@@ -29,16 +30,20 @@ export interface Proposer {
   propose: Replica['propose']
   exactlyOnce: Pick<ExactlyOnce, 'admit' | 'fence' | 'requireCurrent'>
   pendingWrites: Pick<PendingWrites, 'conflict'> & PendingTokenChanges
+  /** Only in a secondary datacenter. */
+  copyGuard: CopyGuard | undefined
 }
 
 export function makeProposer({ host, config, store, replica, memory, writeMemory }: ProposerDeps): Proposer {
-  const { agentless, dev, historyEnabled } = config
+  const { agentless, dev, historyEnabled, datacenter, primaryDatacenter } = config
+  const copyGuard = datacenter === primaryDatacenter ? undefined : new CopyGuard(store, primaryDatacenter)
   const rows = trackPendingWrites(store, agentless.agentApi ? agentless.nodeName : undefined)
   const locks = trackPendingLocks(store)
   const exactlyOnce = new ExactlyOnce({ host, store, memory: writeMemory, propose: (fence) => propose(fence) })
   const propose: Replica['propose'] = throughStages(
     [
-      // First, so that a copy that its sender has given up holds nothing for which others would wait.
+      ...(copyGuard ? [copyGuard.check] : []),
+      // Before the next two, so that a copy that its sender has given up holds nothing for which others would wait.
       exactlyOnce.identify,
       // These two record the command until it is applied or has failed, for `conflict`.
       locks.track,
@@ -50,5 +55,5 @@ export function makeProposer({ host, config, store, replica, memory, writeMemory
     replica.propose,
   )
   const conflict: PendingWrites['conflict'] = (command) => rows.conflict(command) ?? locks.conflict(command)
-  return { propose, exactlyOnce, pendingWrites: { conflict, tokenConflict: rows.tokenConflict } }
+  return { propose, exactlyOnce, copyGuard, pendingWrites: { conflict, tokenConflict: rows.tokenConflict } }
 }

@@ -5,13 +5,13 @@
  */
 import type { Log } from '../../base/logging/log.ts'
 import { messageOf } from '../../base/message-of.ts'
-import type { Instant, Millis, WallMs } from '../../base/text/units.ts'
+import type { Index, Instant, Millis, WallMs } from '../../base/text/units.ts'
 import type { Disk, Host } from '../../host/host.ts'
 import { settledWithin } from '../../host/sleep.ts'
 import { nextSetAsideNumber, setAsideName, setAsideNumbers } from '../../model/cluster/set-aside.ts'
 import { archiveAppliedState, archiveWholeState, type WholeStateDeps } from './whole-state.ts'
 
-type Occasion = 'rebuild' | 'restore' | 'replication' | 'wipe'
+type Occasion = 'rebuild' | 'restore' | 'replication' | 'key-replication' | 'wipe'
 
 /** For each occasion. */
 const NEWEST_KEPT = 5
@@ -40,6 +40,7 @@ export class StateCopies {
   /** A copy that is being written is not listed yet. */
   #lastNumber = 0
   #replication: { copy: Promise<unknown>; until: Instant } | undefined
+  #keys: { file: Promise<string>; index: Index; restore: unknown; until: Instant } | undefined
 
   constructor(deps: StateCopiesDeps) {
     this.#deps = deps
@@ -74,6 +75,26 @@ export class StateCopies {
     await this.#replication.copy
   }
 
+  /**
+   * Unlike other replicated data, keys can wait until their copy is saved.
+   * @param changedAt the last change of the keys that are about to be replaced. Prefixes share a copy that has it
+   * @returns the file's path; "" in dev mode, which has no disk
+   */
+  async beforeKeyReplication(changedAt: Index): Promise<string> {
+    const { host, store, config } = this.#deps
+    if (config.dev) return ''
+    const last = this.#keys
+    if (last && last.index >= changedAt && last.restore === store.lastRestore && host.now() < last.until)
+      return last.file
+    const file = this.#save('key-replication')
+    const own = { file, index: store.applied, restore: store.lastRestore, until: host.now() + SHARED_MS }
+    this.#keys = own
+    file.catch(() => {
+      if (this.#keys === own) this.#keys = undefined
+    })
+    return file
+  }
+
   /** Delays nothing: the state is captured at once, and written while the keys are deleted. */
   beforeWipe(): void {
     if (this.#writing.size < WRITING_MAX) void this.#saveIfPossible('wipe')
@@ -81,30 +102,40 @@ export class StateCopies {
   }
 
   async stop(): Promise<void> {
-    await settledWithin(this.#deps.host, WAIT_MS_MAX, Promise.all(this.#writing))
+    await settledWithin(this.#deps.host, WAIT_MS_MAX, Promise.allSettled(this.#writing))
   }
 
   async #saveIfPossible(occasion: Occasion): Promise<string | undefined> {
-    const { host, disk, config } = this.#deps
+    const { host, config } = this.#deps
     if (config.dev) return undefined
     let outcome = `is still being saved in ${config.dataDir}/${folderOf(occasion)}`
-    // The state is captured here, before any wait for the disk.
+    const writing = this.#save(occasion).then(
+      (file) => {
+        outcome = `is saved as ${file}`
+      },
+      (error: unknown) => {
+        outcome = `could not be saved (${messageOf(error)})`
+        this.#log.error(`failed to save the state before the ${occasion}, which goes on`, { error: messageOf(error) })
+      },
+    )
+    await settledWithin(host, WAIT_MS_MAX, writing)
+    return `The previous state ${outcome} on server ${config.nodeName}`
+  }
+
+  /** Captures the state at once, before any wait for the disk. @returns the file's path */
+  async #save(occasion: Occasion): Promise<string> {
+    const { disk, config } = this.#deps
+    let name = ''
     const writing = archiveAppliedState(this.#deps, async (archive, stateBytes) => {
       const free = (await disk.usage?.())?.AvailableBytes ?? Number.POSITIVE_INFINITY
       if (free < spaceNeeded(stateBytes)) throw new Error('the disk is nearly full')
-      const name = await this.#nextName(occasion)
+      name = await this.#nextName(occasion)
       await disk.writeArchive(name, archive)
-      outcome = `is saved as ${config.dataDir}/${name}`
       await this.#saved(occasion, name)
     })
-      .catch((error: unknown) => {
-        outcome = `could not be saved (${messageOf(error)})`
-        this.#log.error(`failed to save the state before the ${occasion}, which goes on`, { error: messageOf(error) })
-      })
-      .finally(() => this.#writing.delete(writing))
     this.#writing.add(writing)
-    await settledWithin(host, WAIT_MS_MAX, writing)
-    return `The previous state ${outcome} on server ${config.nodeName}`
+    await writing.finally(() => this.#writing.delete(writing))
+    return `${config.dataDir}/${name}`
   }
 
   async #nextName(occasion: Occasion): Promise<string> {

@@ -95,6 +95,19 @@ export const DRAIN_AUTHOR_CHARS_MAX = limit(128, 'characters in the author of a 
 /** A longer one needs no end. */
 export const DRAIN_DAYS_MAX = limit(366, 'days in the duration of a drain', '400')
 
+// Replicated keys.
+
+/** Each keeps a call from every secondary datacenter open. */
+export const REPLICATED_PREFIXES_MAX = limit(64, 'replicated KV prefixes', '500')
+/** Each call names it, and it is a label of metrics. */
+export const REPLICATED_PREFIX_LENGTH_MAX = limit(512, 'characters in a replicated KV prefix', '400')
+/** It is one command, which every server holds in memory, and which must fit in a record of Consul's snapshots. */
+export const COPY_BYTES_MAX = limit(
+  100 << 20,
+  'bytes that the first copy or a catch-up of a replicated prefix writes, with about 80 more for each key',
+  'the copy stays as it is, and has an error',
+)
+
 // Transactions.
 
 /** Consul's limit. */

@@ -139,6 +139,7 @@ const ARGUMENTS: Readonly<Record<string, readonly Subject[]>> = {
   'kv diff': [agent('keys')],
   'kv restore': [agent('keys')],
   'kv purge': [agent('keys')],
+  'kv replicate': [agent('keys')],
   'kv retention': [agent('keys')],
   lock: [agent('keys'), words()],
   'force-leave': [agent('nodes')],

@@ -92,6 +92,10 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'KVS.Purge': requires('key:write'),
   'KVS.RetentionList': OPERATOR_READ,
   'KVS.RetentionApply': OPERATOR_WRITE,
+  'KVReplication.Apply': requires('operator:write', 'key:read'),
+  'KVReplication.List': filters('key:read', 'operator:read'),
+  // It needs the secret of the declaration.
+  'KVReplication.Pull': NO_PERMISSIONS,
   'KVS.Page': filters('key:read'),
   'KVS.Count': filters('key:read'),
 

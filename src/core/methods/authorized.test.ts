@@ -196,6 +196,7 @@ const SAMPLES: Samples = {
   'KVS.Changes': () => [{ Key: '', After: 0, AfterKey: '', Now: false, Limit: 0 }],
   'KVS.Purge': () => [true, false].map((Recurse) => ({ Key: SECRET, Recurse })),
   'KVS.RetentionApply': () => [{ Op: 'set', Rule: RETENTION }],
+  'KVReplication.Apply': () => [{ Op: 'set', Prefix: 'shared/' }],
   'KVS.Count': () => [{ Prefix: '', After: '', Separator: '' }],
   'Catalog.Register': () => [
     { ...aRegistration({ Node: SECRET, Address: '10.0.0.2' }), Service: aService({ Service: SECRET }) },

@@ -124,6 +124,7 @@ const REQUEST_USES: { readonly [M in Method]?: (args: Args<M>) => FeatureUse | u
   'KVS.Purge': historyUse,
   'KVS.RetentionList': historyUse,
   'KVS.RetentionApply': historyUse,
+  'KVReplication.Apply': ({ Op }) => (Op === 'delete' ? undefined : { feature: 'kv-replication', federated: true }),
   'ACL.BindingRuleSet': ({ BindingRule }) => bindingRuleUse(BindingRule),
   'ACL.CheckAndSet': ({ ACLToken, Role, BindingRule, AuthMethod }) =>
     (AuthMethod ? authMethodUse(AuthMethod) : undefined) ??

@@ -30,6 +30,7 @@ import { exportedServicesMethods } from './peering/exported-services.ts'
 import { peeringMethods } from './peering/peering.ts'
 import { peeringSecretMethods } from './peering/secrets.ts'
 import { declarationMethods } from './sites/declarations.ts'
+import { kvReplicationMethods } from './sites/kv-replication.ts'
 import type { MethodTable } from './table.ts'
 import { txnMethods } from './txn/txn.ts'
 
@@ -39,6 +40,7 @@ export const methods: MethodTable = {
   ...kvHistoryMethods,
   ...kvPageMethods(false),
   ...kvChangesMethods(),
+  ...kvReplicationMethods,
   ...catalogMethods,
   ...agentlessMethods,
   ...drainMethods,

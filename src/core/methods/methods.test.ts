@@ -571,6 +571,8 @@ test('only these methods are implemented by handlers', () => {
     'History.Status',
     'Internal.EventFire',
     'Internal.KeyringOperation',
+    'KVReplication.List',
+    'KVReplication.Pull',
     'KVS.Restore',
     'Operator.AutopilotGetConfiguration',
     'Operator.AutopilotState',

@@ -45,3 +45,6 @@ export const DRAIN_PREFIX = 'proconsul-drain:'
 
 /** Starts the key of each declaration for all datacenters, whose value is JSON (core/store/sites/declarations.ts). */
 export const DECLARATION_PREFIX = 'proconsul-declared:'
+
+/** Starts the key of this datacenter's record of each replicated KV prefix (core/store/sites/copies.ts). */
+export const COPY_PREFIX = 'proconsul-copy:'

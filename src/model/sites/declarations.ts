@@ -31,7 +31,8 @@ export interface Grant {
 
 export interface StoredDeclarations {
   failover: ServiceFailover & Grant
-  prefix: ReplicatedPrefix & Grant
+  /** `Origin` is the datacenter in which it was declared. */
+  prefix: ReplicatedPrefix & Grant & { Origin?: string }
 }
 
 export type DeclarationKind = keyof StoredDeclarations

@@ -115,6 +115,7 @@ import {
 import { keyringRequest, keyringResponses } from '../structs/keyring.ts'
 import { dirEntry, kvsReply, kvsRequest } from '../structs/kv.ts'
 import { KV_PAGE_CODECS } from '../structs/kv-page.ts'
+import { KV_REPLICATION_CODECS } from '../structs/kv-replication.ts'
 import {
   autopilotState,
   backupRecords,
@@ -316,6 +317,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   ...DECLARATION_CODECS,
   ...HISTORY_CODECS,
   ...USE_CODECS,
+  ...KV_REPLICATION_CODECS,
   'KVS.Get': { args: key, reply: indexedDirEntries },
   'KVS.List': { args: key, reply: indexedDirEntries },
   'KVS.ListKeys': { args: keyList, reply: indexedKeyList },

@@ -103,6 +103,7 @@ const SAMPLES: Record<string, Sample> = {
   'DELETE /v1/kv/': { end: 'other' },
   'PUT /v1/kv-restore/': { end: `${NAME}?at=1&dry-run` },
   'PUT /v1/kv-retention/': { end: 'other?versions=2' },
+  'PUT /v1/kv-replication/': { end: 'other/' },
   'PUT /v1/txn': { body: [{ KV: { Verb: 'get', Key: NAME } }] },
   'POST /v1/query': { body: { ...query, Name: 'another' } },
   'GET /v1/query/': { end: '{query}' },

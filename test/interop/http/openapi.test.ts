@@ -222,6 +222,7 @@ const NOT_COVERED = [
     'DELETE /v1/kv-history/{key}',
   ],
   ...['GET /v1/kv-retention', 'PUT /v1/kv-retention/{prefix}', 'DELETE /v1/kv-retention/{prefix}'],
+  ...['GET /v1/kv-replications', 'PUT /v1/kv-replication/{prefix}', 'DELETE /v1/kv-replication/{prefix}'],
   ...['POST /v1/acl/oidc/auth-url', 'POST /v1/acl/oidc/callback', 'GET /v1/internal/ui/oidc-auth-methods'],
 ]
 

@@ -65,6 +65,13 @@ const versions: Subject = {
   ],
 }
 
+const replicatedPrefixes: Subject = {
+  reads: [call('KVReplication.List', {}, ({ Replications }) => Replications.map(({ Prefix }) => Prefix))],
+  writes: [
+    (c) => call('KVReplication.Apply', { Op: c.pick(['set', 'delete']), Prefix: c.pick(['shared/', 'shared/a/']) }),
+  ],
+}
+
 const retention: Subject = {
   reads: [
     call('KVS.RetentionList', {}, ({ Rules }) =>
@@ -254,5 +261,6 @@ export const DATA_SUBJECTS = {
   heartbeats,
   agentApi,
   drains,
+  replicatedPrefixes,
   queries,
 }

@@ -6,6 +6,7 @@ import { planRestore } from '../../../src/core/methods/kv/history.ts'
 import { renewal } from '../../../src/core/methods/kv/session.ts'
 import { tokenBySecret } from '../../../src/core/store/acl/acl-reads.ts'
 import { checkKey } from '../../../src/core/store/engine/tables.ts'
+import { declarations } from '../../../src/core/store/sites/declarations.ts'
 import { VIRTUAL_IPS } from '../../../src/model/cluster/system-metadata.ts'
 import { ConsulError } from '../../../src/model/errors.ts'
 import type { Args, Method, Reply } from '../../../src/model/rpc.ts'
@@ -97,6 +98,10 @@ export class Model {
       if (check.Status !== Status) this.#cluster.apply({ type: 'Txn', body: { Datacenter: 'dc1', Ops } })
       return { Outcome: 'renewed' }
     },
+
+    'KVReplication.List': () => ({
+      Replications: this.#cluster.store.read((txn) => declarations(txn, 'prefix')).map(({ Prefix }) => ({ Prefix })),
+    }),
 
     'KVS.Restore': (args) => {
       const encoder = new RestoreEncoder()

@@ -88,6 +88,7 @@ const WITHOUT_ROWS = [
       'openapi.json',
       'features',
       'kv-retention',
+      'kv-replications',
     )
     .map((path) => `GET /v1/${path}`),
   ...['federation-states', 'federation-states/mesh-gateways', 'ui/catalog-overview', 'ui/exported-services']
@@ -257,6 +258,8 @@ export const HTTP_REQUESTS: Record<string, Generate> = {
   'DELETE /v1/kv-history/': (i) => (i.chance(0.5) ? { rest: i.key() } : { rest: `${i.prefix()}?recurse` }),
   'PUT /v1/kv-retention/': (i) => ({ rest: `${i.prefix()}?versions=50` }),
   'DELETE /v1/kv-retention/': (i) => ({ rest: i.key() }),
+  'PUT /v1/kv-replication/': (i) => ({ rest: i.prefix() }),
+  'DELETE /v1/kv-replication/': (i) => ({ rest: i.prefix() }),
   'PUT /v1/kv/': (i) => ({
     rest: i.key(),
     query: maybe(i, i.pick(['acquire', 'release']), i.id('sessions')),

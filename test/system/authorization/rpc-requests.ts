@@ -122,6 +122,17 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'KVS.Purge': (i) => ({ Key: i.pick([i.key(), i.prefix()]), Recurse: i.pick([true, false]) }),
   'KVS.RetentionList': none,
   'KVS.RetentionApply': (i) => ({ Op: 'set', Rule: { Prefix: i.prefix(), Versions: 50, AgeMs: 0, Bytes: 0 } }),
+  'KVReplication.Apply': (i) => ({ Op: i.pick(['set', 'delete'] as const), Prefix: i.prefix() }),
+  'KVReplication.List': none,
+  'KVReplication.Pull': (i) => ({
+    Step: 'digests',
+    Prefix: i.prefix(),
+    Secret: '',
+    For: 'dc2',
+    Epoch: '',
+    Index: 0,
+    Span: 0,
+  }),
   'KVS.ListKeys': (i) => ({ Prefix: i.prefix(), Seperator: i.pick(['', '/']) }),
 
   'Catalog.Register': (i) => i.registration(),

@@ -204,6 +204,7 @@ function keysAndSessions(ids: Ids): Requests {
     'KVS.History': { all: { Key: 'app/kept', Before: 0, Limit: 0 } },
     'KVS.Purge': { 'a key': { Key: 'app/gone', Recurse: false }, 'a tree': { Key: 'app/', Recurse: true } },
     'KVS.RetentionApply': { all: { Op: 'set', Rule: RETENTION } },
+    'KVReplication.Apply': { set: { Op: 'set', Prefix: 'app/' }, delete: { Op: 'delete', Prefix: 'copied/' } },
     'Session.Apply': {
       create: { Op: 'create', Session: aSession({ Node: 'ALPHA', NodeChecks: [] }) },
       destroy: { Op: 'destroy', Session: aSession({ ID: ids.session }) },

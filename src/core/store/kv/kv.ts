@@ -190,7 +190,7 @@ export function* reapTombstones(txn: WriteTxn, upTo: Index): Slices<Result> {
 }
 
 /** The index of the last KV write or deletion, returned by reads that find nothing. */
-function kvTableIndex(txn: ReadTxn): Index {
+export function kvTableIndex(txn: ReadTxn): Index {
   return Math.max(txn.tableIndex('kvs'), txn.tableIndex('tombstones'))
 }
 

@@ -6,6 +6,7 @@ import { BLOCKING_PARAMS, put, QUERY_HEADERS, workerGet } from '../common.ts'
 import { kvChanges } from './changes.ts'
 import { changeRetention, listRetention, purgeHistory, restoreKeys } from './history.ts'
 import { kv } from './kv.ts'
+import { changeReplication, listReplications } from './replication.ts'
 import { createSession, destroySession, listSessions, nodeSessions, renewSession, sessionInfo } from './session.ts'
 import { txn } from './txn.ts'
 
@@ -155,6 +156,42 @@ export const KV_ENDPOINTS: readonly Endpoint[] = [
         parameters: ['dc'],
         response: 'Boolean',
         headers: ['Feature'],
+      },
+    },
+  },
+  {
+    path: '/v1/kv-replications',
+    handler: listReplications,
+    blockedWith: '/v1/kv/',
+    methods: {
+      GET: {
+        summary: 'List the replicated prefixes, with their state in a datacenter',
+        permission: viaRpc('KVReplication.List'),
+        parameters: ['dc'],
+        response: 'KVReplication[]',
+        headers: QUERY_HEADERS,
+      },
+    },
+  },
+  {
+    path: '/v1/kv-replication/{prefix}',
+    handler: changeReplication,
+    blockedWith: '/v1/kv/',
+    literalPath: true,
+    bodyLimit: SMALL_BODY,
+    methods: {
+      PUT: {
+        summary: 'Replicate a prefix from the primary datacenter to all others',
+        permission: viaRpc('KVReplication.Apply'),
+        parameters: ['dc'],
+        response: 'Boolean',
+        statuses: { 409: { description: 'The prefix overlaps a replicated one', response: 'text' } },
+      },
+      DELETE: {
+        summary: 'Stop replicating a prefix, and keep its copies as ordinary keys',
+        permission: viaRpc('KVReplication.Apply'),
+        parameters: ['dc'],
+        response: 'Boolean',
       },
     },
   },

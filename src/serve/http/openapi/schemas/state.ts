@@ -5,6 +5,7 @@ import { healthCheck, healthCheckDefinition } from '../../../../model/catalog/he
 import { node } from '../../../../model/catalog/node.ts'
 import type { PreparedQuery } from '../../../../model/catalog/prepared-query.ts'
 import { nodeService } from '../../../../model/catalog/service.ts'
+import { KV_CONFLICT_REASONS, KV_REPLICATION_STATES } from '../../../../model/sites/kv-replication.ts'
 import { coordinate, datacenterMap, nodeCoordinate } from '../../../../wire/structs/coordinate.ts'
 import { dirEntry } from '../../../../wire/structs/kv.ts'
 import { keyVersion } from '../../../../wire/structs/kv-history.ts'
@@ -67,6 +68,16 @@ export const STATE_SCHEMAS = {
     ['Skipped'],
   ),
   KVPurge: object({ Purged: integer }),
+  KVReplication: object({
+    Prefix: string,
+    State: choice(...KV_REPLICATION_STATES),
+    Source: string,
+    LagMs: integer,
+    Error: string,
+    ConflictCount: integer,
+    Conflicts: list(object({ Key: string, Reason: choice(...KV_CONFLICT_REASONS) })),
+    SetAside: list(object({ Time: time, Count: integer, Keys: list(string), Server: string, File: string })),
+  }),
   KVRetention: object({
     Prefix: string,
     Versions: integer,
