@@ -35,6 +35,7 @@ import type { ExportedServicesMethods } from './peering/exported-services.ts'
 import type { PeeringMethods } from './peering/peering.ts'
 import type { DeclarationMethods } from './sites/declarations.ts'
 import type { FailoverMethods } from './sites/failover.ts'
+import type { KVReplicationMethods } from './sites/kv-replication.ts'
 import type { TxnMethods } from './txn.ts'
 import type { WatchAge } from './watch-age.ts'
 import type { WriteId } from './write-id.ts'
@@ -53,6 +54,7 @@ export interface Methods
     FailoverMethods,
     HistoryMethods,
     SessionMethods,
+    KVReplicationMethods,
     StatusMethods,
     EventMethods,
     ConfigEntryMethods,

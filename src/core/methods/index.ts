@@ -31,6 +31,7 @@ import { peeringMethods } from './peering/peering.ts'
 import { peeringSecretMethods } from './peering/secrets.ts'
 import { declarationMethods } from './sites/declarations.ts'
 import { failoverMethods } from './sites/failover.ts'
+import { kvReplicationMethods } from './sites/kv-replication.ts'
 import type { MethodTable } from './table.ts'
 import { txnMethods } from './txn/txn.ts'
 
@@ -40,6 +41,7 @@ export const methods: MethodTable = {
   ...kvHistoryMethods,
   ...kvPageMethods(false),
   ...kvChangesMethods(),
+  ...kvReplicationMethods,
   ...catalogMethods,
   ...agentlessMethods,
   ...drainMethods,
