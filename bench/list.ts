@@ -110,6 +110,10 @@ export const PARTS: Record<string, Part> = {
     'pages and exports of a million keys',
     async () => (await import('./subjects/kv-paging.ts')).benchKvPaging(await ownProduct()),
   ],
+  sites: [
+    'a failover between datacenters, and replicated keys',
+    async () => (await import('./subjects/sites.ts')).benchSites(await ownProduct()),
+  ],
   workers: ['read workers', async (options) => (await import('./subjects/workers.ts')).benchWorkers(options)],
   agentless: [
     'leases and external checks',

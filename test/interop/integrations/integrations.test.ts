@@ -4,18 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, suite, test } from 'node:test'
-import { isDeepStrictEqual } from 'node:util'
 import { type App, freePort, type Mesh, startApp } from '../../support/envoy.ts'
 import { type HttpsDatacenter, startHttpsDatacenter } from '../../support/https-datacenter.ts'
 import { SPRING_RELEASES } from '../../support/programs.ts'
-import { makeUntil } from '../../support/until.ts'
 import { consulTemplate } from './consul-template.ts'
-import type { Consumer, Integration, Process } from './program.ts'
+import { type Consumer, eventually, type Integration } from './program.ts'
 import { prometheus } from './prometheus.ts'
 import { type Shop, spring } from './spring.ts'
 import { TRAEFIK_TAGS, traefik } from './traefik.ts'
-
-const WAIT_MS = 120_000
 
 const SPRINGS = SPRING_RELEASES.map(({ consul }) => spring(consul))
 /** Version 5 discards error responses, so it never learns that its check is gone. That is so with Consul too. */
@@ -49,18 +45,6 @@ async function register(ID: string): Promise<void> {
 async function setGreeting(greeting: string): Promise<void> {
   for (const key of new Set(INTEGRATIONS.flatMap(({ greetingKey }) => greetingKey ?? [])))
     await mesh.client.must('PUT', `/v1/kv/${key}`, greeting)
-}
-
-/** Polls until `read` returns the expected value. Fails with the program's log if it exits before that. */
-async function eventually<T>(program: Process, read: () => Promise<T>, expected: T): Promise<void> {
-  const wasRunning = !program.exited()
-  let last: unknown
-  const diagnostics = () => `last: ${JSON.stringify(last)}\n${program.output()}`
-  await makeUntil(WAIT_MS, diagnostics)(JSON.stringify(expected), async () => {
-    last = await read().catch(String)
-    return isDeepStrictEqual(last, expected) || (wasRunning && program.exited())
-  })
-  assert.deepEqual(last, expected, diagnostics())
 }
 
 /** Makes a change, and checks that every program comes to use exactly these instances of `web` and this greeting. */

@@ -1,13 +1,17 @@
 /** Runs a third-party program with the configuration and the ACL rules that the manual gives for it. */
+import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { HttpsDatacenter } from '../../support/https-datacenter.ts'
 import { blocksOf, readPage, sectionOf } from '../../support/pages.ts'
 import { httpRequest } from '../../support/process.ts'
+import { makeUntil } from '../../support/until.ts'
 
 export const GUIDE = readPage('docs/guides/integrations.md')
+const WAIT_MS = 120_000
 const OUTPUT_CHARS_MAX = 8_000
 const JAVA_STACK_FRAMES = /^\tat .*\n/gm
 
@@ -82,4 +86,16 @@ export async function call(port: number, method: string, path: string): Promise<
   const { status, body } = await httpRequest(port, method, path)
   if (status !== 200) throw new Error(`${method} ${path}: ${status} ${body}`)
   return body
+}
+
+/** Polls until `read` returns the expected value. Fails with the program's log if it exits before that. */
+export async function eventually<T>(program: Process, read: () => Promise<T>, expected: T): Promise<void> {
+  const wasRunning = !program.exited()
+  let last: unknown
+  const diagnostics = () => `last: ${JSON.stringify(last)}\n${program.output()}`
+  await makeUntil(WAIT_MS, diagnostics)(JSON.stringify(expected), async () => {
+    last = await read().catch(String)
+    return isDeepStrictEqual(last, expected) || (wasRunning && program.exited())
+  })
+  assert.deepEqual(last, expected, diagnostics())
 }

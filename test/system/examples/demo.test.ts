@@ -12,7 +12,7 @@ import { connect } from '../../../src/client/index.ts'
 import { DEMO, DEMO_NODES, DEMO_READY, startDemo } from '../../support/demo.ts'
 import { CONSUL, Launched } from '../../support/launch.ts'
 import { namespacesUnavailable } from '../../support/namespaces.ts'
-import { runCommand } from '../../support/process.ts'
+import { ROOT, runCommand } from '../../support/process.ts'
 import { makeUntil } from '../../support/until.ts'
 
 const WAIT_MS = 180_000
@@ -123,7 +123,7 @@ test('a directory that is not empty is refused, and left alone', async (t) => {
   assert.deepEqual([code, readdirSync(folder)], [1, ['mine']])
 })
 
-test('with two datacenters, the printed lookup fails over and back', async (t) => {
+test('with two datacenters, the printed lookup fails over and back, and the printed key is copied', async (t) => {
   const { output, kill } = (await startDemo(['-datacenters=2'], { env: { TMPDIR: temporaryFolder(t) } })).process
   t.after(() => kill())
   const [lookup, failure] = /datacenter dc2:\n\n([\s\S]*?)\n\n/.exec(output())![1]!.split('\n') as [string, string]
@@ -132,5 +132,10 @@ test('with two datacenters, the printed lookup fails over and back', async (t) =
   assert.match(await shell(lookup), /\.dc1\.consul/)
   await shell(failure)
   for (const name of ['dc2', 'dc1']) await until(name, async () => (await shell(lookup)).includes(`.${name}.consul`))
+  const source = /^ +(\. \S+)/m.exec(output())![1]
+  const [put, , get] = /both datacenters:\n\n([\s\S]*?)\n\n/.exec(output())![1]!.split('\n')
+  const run = (line?: string) => shell(`${source}; PATH=${join(ROOT, 'bin')}:$PATH; ${line}`)
+  await run(put)
+  await until('the copy', async () => (await run(get)) === 'blue\n')
   assert.equal(await kill('SIGINT'), 0)
 })

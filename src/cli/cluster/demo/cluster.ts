@@ -11,7 +11,7 @@ import { connect } from '../../../client/index.ts'
 import { allNodes, type DemoNode, type Nodes, SECONDARY } from './nodes.ts'
 import { LOOPBACK } from './ports.ts'
 import type { Processes, Started } from './processes.ts'
-import { FAILOVER_SERVICE, SAMPLE_NAMES, type Sample, serviceDefinitions } from './samples.ts'
+import { FAILOVER_SERVICE, REPLICATED_PREFIX, SAMPLE_NAMES, type Sample, serviceDefinitions } from './samples.ts'
 
 /** Far above the usual time, for very busy machines. */
 const STEP_MS_MAX = 120_000
@@ -72,7 +72,7 @@ export class DemoCluster {
         if (!value.some(({ ServiceID }) => ServiceID === id)) throw new Error(`${id} does not pass its check`)
       })
     }
-    if (nodes.remote !== undefined) await this.#setUpFailover(consul)
+    if (nodes.remote !== undefined) await this.#setUpSites(consul)
   }
 
   /** A client of one agent, with the management token. */
@@ -104,9 +104,19 @@ export class DemoCluster {
     this.startAgent(node)
   }
 
-  async #setUpFailover({ query }: Consul): Promise<void> {
-    const Service = { Service: FAILOVER_SERVICE, Failover: { Datacenters: [SECONDARY] } }
-    await this.#retry('the prepared query', () => query.create({ Name: FAILOVER_SERVICE, Service }))
+  /** Declares the failover and the replicated prefix, and waits until both are in effect. */
+  async #setUpSites({ failover, kvReplication }: Consul): Promise<void> {
+    const { print } = this.#deps
+    print(`consul services failover -to=nearest ${FAILOVER_SERVICE}`)
+    await this.#retry('the failover', () => failover.set({ Service: FAILOVER_SERVICE, Nearest: true }))
+    print(`consul kv replicate ${REPLICATED_PREFIX}`)
+    await this.#retry('the replicated prefix', () => kvReplication.set(REPLICATED_PREFIX))
+    await this.#retry(`${SECONDARY} to follow`, async () => {
+      const [declared] = (await failover.list()).value
+      if (!declared?.Reachable.includes(SECONDARY)) throw new Error(`${SECONDARY} is no target yet`)
+      const [copy] = (await kvReplication.list({ datacenter: SECONDARY })).value
+      if (copy?.State !== 'current') throw new Error(copy?.Error || 'the prefix is not copied yet')
+    })
     const resolver = new Resolver({ timeout: REQUEST_MS_MAX, tries: 1 })
     resolver.setServers([`${LOOPBACK}:${this.#deps.nodes.client.ports.dns}`])
     await this.#retry(`DNS for ${SECONDARY}`, () =>

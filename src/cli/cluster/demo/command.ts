@@ -36,7 +36,7 @@ It prints the address of the UI, a token to log in with, and commands to try. Pr
   flags: [
     intFlag(
       'datacenters',
-      'With 2, it adds a datacenter with one server, and shows a DNS lookup that fails over to it.',
+      'With 2, it adds a datacenter with one server, and shows a name that fails over to it and keys that are copied there.',
       '1',
     ),
     boolFlag(

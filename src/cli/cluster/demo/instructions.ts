@@ -5,7 +5,7 @@ import { shellWord } from '../../kv/display.ts'
 import { urlOf } from './cluster.ts'
 import { allNodes, type Nodes, SECONDARY } from './nodes.ts'
 import { LOOPBACK } from './ports.ts'
-import { FAILOVER_SERVICE, FAILURE_MS, type Sample } from './samples.ts'
+import { FAILOVER_SERVICE, FAILURE_MS, REPLICATED_PREFIX, type Sample } from './samples.ts'
 
 export const ENV_FILE = isWindows ? 'env.ps1' : 'env'
 
@@ -37,16 +37,30 @@ export interface ReadyCluster {
 
 const commandLines = (commands: string[][]) => commands.map((parts) => `    ${parts.join('  ')}`).join('\n')
 
-function failoverInstructions({ client }: Nodes, samples: readonly Sample[]): string {
+function sitesInstructions({ client }: Nodes, samples: readonly Sample[]): string {
   const { name, id, port } = samples.find((each) => each.name === FAILOVER_SERVICE && !each.isRemote)!
-  const lookup = `dig +short @${LOOPBACK} -p ${client.ports.dns} ${name}.query.consul SRV`
+  const lookup = `dig +short @${LOOPBACK} -p ${client.ports.dns} ${name}.service.consul SRV`
   const commands = [
     [lookup, `# ${id} in dc1`],
     [`curl -X PUT http://${LOOPBACK}:${port}/fail`],
     ['sleep 5'],
     [lookup, `# the instance in ${SECONDARY}, until ${id} has recovered`],
   ]
-  return `\nWatch a lookup fail over to the datacenter ${SECONDARY}:\n\n${commandLines(commands)}\n`
+  const copying = [
+    [`consul kv put ${REPLICATED_PREFIX}color blue`],
+    ['sleep 1'],
+    [`consul kv get -datacenter=${SECONDARY} ${REPLICATED_PREFIX}color`],
+    ['consul kv replicate', '# the state and lag of each copy'],
+  ]
+  return `
+Watch a lookup fail over to the datacenter ${SECONDARY}:
+
+${commandLines(commands)}
+
+Write a key once, and read it in both datacenters:
+
+${commandLines(copying)}
+`
 }
 
 export function instructions({ nodes, samples, token, envFile, hasKeyboard }: ReadyCluster): string {
@@ -72,7 +86,7 @@ Open the UI at ${urlOf(client)}/ui/ and log in with this token: ${token}
 Try these in another terminal:
 
 ${commandLines(commands)}
-${nodes.remote === undefined ? '' : failoverInstructions(nodes, samples)}
+${nodes.remote === undefined ? '' : sitesInstructions(nodes, samples)}
 ${hasKeyboard ? 'Press Enter to kill the leader' : 'Kill the leader'} and watch the election. Press Ctrl-C to stop the demo.
 `
 }

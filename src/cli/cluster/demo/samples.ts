@@ -7,8 +7,10 @@ import { LOOPBACK, type PortPicker } from './ports.ts'
 /** How long an instance fails its check after a request for /fail. */
 export const FAILURE_MS = 20_000
 
-/** With two datacenters, each has one instance of this service, and a prepared query of that name fails over. */
+/** With two datacenters, each has one instance of this service, and its name fails over. */
 export const FAILOVER_SERVICE = 'payments'
+/** With two datacenters, the second has a copy of these keys. */
+export const REPLICATED_PREFIX = 'config/'
 
 const INSTANCES: readonly Omit<Sample, 'port'>[] = [
   { name: 'shop', id: 'shop-1' },
