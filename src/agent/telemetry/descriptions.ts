@@ -349,6 +349,9 @@ export const SERVER_DESCRIPTIONS = {
       '1 for each unhealthy server, on the leader. The label `problem` is `certificate`, `disk`, `cpu`, `link` or `lag`.',
     'backup.age': 'Seconds since the last good scheduled backup, by source.',
     'backup.failures': 'Consecutive scheduled backups with an error, by source.',
+    'kvs.replication.conflicts': 'Keys that keep a replicated prefix from being copied, on a secondary’s leader.',
+    'kvs.replication.lag':
+      'Milliseconds for which a replicated prefix is not known to equal the primary’s, on a secondary’s leader.',
     'notify.failing_seconds': 'On the leader: seconds for which all messages have failed, by destination.',
     'notify.pending': 'On the leader: notifications that wait in memory to be sent, by destination.',
     'replica.differs':
@@ -369,6 +372,8 @@ export const SERVER_DESCRIPTIONS = {
     'workers.serving': 'Read workers that take new connections.',
   },
   counter: {
+    'kvs.replication.errors': 'Failed attempts to copy a replicated prefix.',
+    'kvs.replication.set_aside': 'Keys of a replicated prefix that a restore or a change of the primary has replaced.',
     'raft.set_aside.failed': "Failed attempts to set aside a state that conflicts with the leader's.",
     'raft.barrier': 'Raft barriers issued by a new leader.',
     'raft.replication.appendEntries.logs': 'Entries that a follower has received.',

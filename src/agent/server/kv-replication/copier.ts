@@ -43,8 +43,8 @@ const SET_ASIDE_LISTED = 5
 const TOO_LARGE = `more than ${COPY_BYTES_MAX >> 20} MiB differ from the primary datacenter: replicate longer prefixes instead`
 const CHANGED = 'the keys here have changed during the comparison'
 
-/** The primary has not responded as it should. Unlike other failures, that is cheap to try again. */
-class PullError extends Error {}
+/** The next attempt may well succeed, so it need not wait for long. */
+class TransientError extends Error {}
 
 /** The writes that take the copy to one state of the source. */
 interface Step {
@@ -135,7 +135,7 @@ export class Copier {
         logAt('replication of keys failed (will retry if still leader)', { prefix, error: message })
         host.metrics.counter('kvs.replication.errors', { prefix }).add(1)
         progress.error = message
-        await sleep(host, error instanceof PullError ? RETRY_MS : this.#pauseMs(), this.#stopped)
+        await sleep(host, error instanceof TransientError ? RETRY_MS : this.#pauseMs(), this.#stopped)
       }
     }
   }
@@ -267,7 +267,7 @@ export class Copier {
     const { replica, copyGuard } = this.#deps.raft
     await copyGuard!.restoresEnded()
     await replica.barrier()
-    if (this.#changedAt > this.#comparedAt) throw refused(CHANGED)
+    if (this.#changedAt > this.#comparedAt) throw new TransientError(CHANGED)
   }
 
   async #setAside({ count, listed }: OwnKeys): Promise<KVSetAside> {
@@ -301,7 +301,7 @@ export class Copier {
     const { result } = await replica.propose(copyGuard!.permit(command))
     if (result.kind === 'failed') throw refused(result.message)
     const isApplied = result.kind === 'txn' ? result.response.Errors === null : result.kind === 'bool' && result.value
-    if (!isApplied) throw refused(CHANGED)
+    if (!isApplied) throw new TransientError(CHANGED)
   }
 
   async #pull(Step: KVPullRequest['Step'], { Epoch, Index }: SourcePosition, Span = 0): Promise<KVPullReply> {
@@ -314,7 +314,7 @@ export class Copier {
       const args = { Datacenter, Step, Prefix: this.#prefix, Secret: this.#secret, For, Epoch, Index, Span }
       return await caller.call('KVReplication.Pull', args, { signal })
     } catch (error) {
-      throw new PullError(`cannot copy from ${Datacenter}: ${signal.aborted ? 'timeout' : messageOf(error)}`)
+      throw new TransientError(`cannot copy from ${Datacenter}: ${signal.aborted ? 'timeout' : messageOf(error)}`)
     } finally {
       cancelDeadline()
       unfollow()
@@ -322,7 +322,7 @@ export class Copier {
   }
 
   #requireReply(isValid: boolean): void {
-    if (!isValid) throw new PullError(`cannot copy from ${this.#deps.config.primaryDatacenter}: incomplete reply`)
+    if (!isValid) throw new TransientError(`cannot copy from ${this.#deps.config.primaryDatacenter}: incomplete reply`)
   }
 
   /** The declaration's removal stops this copier only after the current tick. */
