@@ -41,6 +41,7 @@ import { ResultTable } from './reads/table/table.ts'
 import { openAgentless } from './server/agentless/open.ts'
 import { openChecker } from './server/agentless/open-checker.ts'
 import { openServerBackups } from './server/backup/open.ts'
+import { failoverDuty } from './server/failover/open.ts'
 import { startFounding } from './server/founding.ts'
 import { recordHistory, serveHistory } from './server/history/open.ts'
 import { healthMetricsDuty } from './server/leader/health-metrics.ts'
@@ -159,6 +160,19 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const backups = await openServerBackups(agent, { raft, pools, snapshots, local, internalToken })
   const replicas = openReplicas(agent, { raft, snapshots, pools, forwarding, acls, dispatch })
   const history = await serveHistory(agent, { raft, pools, authorize: acls.authorize, journal })
+  const failover = failoverDuty(
+    {
+      datacenter,
+      host,
+      store: raft.store,
+      propose: (command) => raft.replica.propose(command),
+      caller: dispatch,
+      datacenters: () => dispatch.datacenters(),
+      hasOlderServer: () => supported.lacking('service-failover') !== undefined,
+      log: host.log.named('server').named('failover'),
+    },
+    agent.registry,
+  )
   const duties = [
     disposables.adopt(peering.duty, stop),
     keyExpiry,
@@ -166,6 +180,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     backups,
     history.duty,
     replicas.duty,
+    disposables.adopt(failover, stop),
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
   ]

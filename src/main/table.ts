@@ -84,6 +84,7 @@ const rtt = () => import('../cli/commands/rtt.ts')
 const services = () => import('../cli/commands/services.ts')
 const servicesExport = () => import('../cli/commands/services-export.ts')
 const servicesExported = () => import('../cli/commands/services-exported.ts')
+const servicesFailover = () => import('../cli/commands/services-failover.ts')
 const servicesHeartbeat = () => import('../cli/commands/services-heartbeat.ts')
 const servicesList = () => import('../cli/commands/services-list.ts')
 const session = () => import('../cli/commands/session.ts')
@@ -290,6 +291,10 @@ export const TABLE: Readonly<Record<string, Entry>> = {
   'services exported-services': {
     synopsis: 'List the exported services and their consumers',
     module: servicesExported,
+  },
+  'services failover': {
+    synopsis: 'Answer lookups from another datacenter when none is healthy',
+    module: servicesFailover,
   },
   'services heartbeat': { synopsis: 'Send the heartbeat of a TTL check', module: servicesHeartbeat },
   'services imported-services': { synopsis: 'List the services imported from peers', module: servicesExported },

@@ -101,7 +101,7 @@ export class Dispatch implements Caller {
       freshness: this.#freshness,
       resolveToken,
       failOver: (failover, _method, _args, { signal }) => failOver(host, this, failover, signal),
-      datacenters: () => this.#datacenters(),
+      datacenters: () => this.datacenters(),
       meters: this.#meters,
       verifyLeader: () => replica.verify(),
       lockDelayed: env.lockDelayed,
@@ -139,7 +139,7 @@ export class Dispatch implements Caller {
     if (refusal !== undefined) return refusal
     if (method === 'Operator.Usage' && isGlobalUsage(args as Args<'Operator.Usage'>)) {
       const fetchUsage = (of: Args<'Operator.Usage'>) => this.call('Operator.Usage', of, context)
-      const all = globalUsage(args as Args<'Operator.Usage'>, config.datacenter, this.#datacenters(), fetchUsage, log)
+      const all = globalUsage(args as Args<'Operator.Usage'>, config.datacenter, this.datacenters(), fetchUsage, log)
       return all as Promise<Reply<M>>
     }
     const datacenter = remoteDatacenter(args, config.datacenter)
@@ -292,7 +292,8 @@ export class Dispatch implements Caller {
     return callRemote(Datacenter, method, { ...args, Datacenter }, context)
   }
 
-  #datacenters(): string[] {
+  /** All known ones, nearest first. */
+  datacenters(): string[] {
     return this.#handlers!['Catalog.ListDatacenters']({}) as string[]
   }
 }

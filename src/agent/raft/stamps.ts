@@ -1,6 +1,8 @@
 /** Adds the time and the author to the commands that the KV history or the history of the catalog records. */
+
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
+import { FAILOVER_STATE_PREFIX } from '../../model/cluster/system-metadata.ts'
 import type { Command, CommandType, Stamp } from '../../model/command.ts'
 import type { Stage } from './stages.ts'
 
@@ -17,6 +19,7 @@ export interface StampsDeps {
 }
 
 function changesCatalog({ type, body }: Command): boolean {
+  if (type === 'SystemMetadata') return body.Entry?.Key.startsWith(FAILOVER_STATE_PREFIX) === true
   if (type !== 'Txn') return type === 'Register' || type === 'Deregister'
   return body.Drains !== undefined || (body.Ops ?? []).some(({ Node, Service, Check }) => Node || Service || Check)
 }

@@ -144,6 +144,7 @@ const ARGUMENTS: Readonly<Record<string, readonly Subject[]>> = {
   'force-leave': [agent('nodes')],
   rtt: [agent('nodes')],
   'config write': [files],
+  'services failover': [agent('services'), words()],
   'services list': [agent('services'), words()],
   'services register': [files],
   'services deregister': [files],

@@ -117,6 +117,7 @@ export type Endpoint = AddressEndpoint | NameEndpoint
 /**
  * @param own the service's own address, or ""
  * @param datacenter the queried datacenter, which appears in the target name
+ * @param byAddress whether an SRV target is the `.addr` name even if the node's would do
  * @returns undefined if neither the service nor the node has an address, or if it is an invalid host name
  */
 export function endpointOf(
@@ -125,11 +126,12 @@ export function endpointOf(
   node: Node,
   own: string,
   datacenter: string,
+  byAddress = false,
 ): Endpoint | undefined {
   const at = (address: number | Uint8Array, label: 'node' | 'addr'): AddressEndpoint => {
     const key = typeof address === 'number' ? address : formatIp(address)
     if (type !== TYPE.SRV) return { kind: 'address', address, key, below: '' }
-    const named = label === 'node' ? nodeName('', node, datacenter) : ''
+    const named = label === 'node' && !byAddress ? nodeName('', node, datacenter) : ''
     const isUsable = isHostName(named) && isEncodable(named + zone.domain) && isEncodable(named + zone.altDomain)
     const below = isUsable ? named : addrName(address, datacenter)
     return { kind: 'address', address, key, below }

@@ -67,6 +67,8 @@ export interface Lookup {
   port?: string | undefined
   /** The service's policy among those of the zone. */
   policy?: SelectionPolicy | undefined
+  /** The token may be unknown in `datacenter`, so SRV targets must resolve without asking it. */
+  hasFailedOver?: boolean | undefined
 }
 
 interface Entry extends Lookup {
@@ -90,7 +92,7 @@ const NONE: Candidates = { list: [], hasAliases: false }
 export function* healthyCandidates(instances: CheckServiceNode[], lookup: Lookup): Slices<Candidates> {
   const first = instances[0]
   if (first === undefined) return NONE
-  const { zone, type, datacenter, tag, port, policy } = lookup
+  const { zone, type, datacenter, tag, port, policy, hasFailedOver } = lookup
   const entries = cache.get(first) ?? []
   const at = entries.findIndex(
     (entry) =>
@@ -98,12 +100,24 @@ export function* healthyCandidates(instances: CheckServiceNode[], lookup: Lookup
       entry.tag === tag &&
       entry.port === port &&
       entry.datacenter === datacenter &&
+      entry.hasFailedOver === hasFailedOver &&
       entry.policy === policy,
   )
   const cached = at === -1 ? undefined : entries[at]
   if (cached?.zone === zone && sameItems(cached.instances, instances)) return cached.candidates ?? (yield* join(cached))
   const work = derive(instances, lookup)
-  const entry: Entry = { zone, type, datacenter, tag, port, policy, instances, candidates: undefined, work }
+  const entry: Entry = {
+    zone,
+    type,
+    datacenter,
+    tag,
+    port,
+    policy,
+    hasFailedOver,
+    instances,
+    candidates: undefined,
+    work,
+  }
   if (at !== -1) entries.splice(at, 1)
   if (entries.push(entry) > LOOKUPS_MAX) entries.shift()
   cache.set(first, entries, CANDIDATE_BYTES * (1 + instances.length))
@@ -193,7 +207,12 @@ export function* candidatesOf(instances: CheckServiceNode[], lookup: Lookup): Sl
     // The port of a WAN address replaces only the default port.
     const port = named === undefined || named.Default ? defaultPort : named.Port
     const srvKey = type === TYPE.SRV ? `${node.Node}:${address}:${port}` : ''
-    list.push({ instance, endpoint: endpointOf(zone, type, node, address, datacenter), port, srvKey })
+    list.push({
+      instance,
+      endpoint: endpointOf(zone, type, node, address, datacenter, lookup.hasFailedOver),
+      port,
+      srvKey,
+    })
   }
   return { list, hasAliases: list.some(isAlias) }
 }

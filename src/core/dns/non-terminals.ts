@@ -38,7 +38,7 @@ function isProtocolName(below: string): boolean {
 function* hasNames(task: Task, form: ServiceForm, suffix: string | undefined): Resolution<boolean> {
   const { zone } = task
   const { service, tag, port } = form
-  const args = healthArgs(zone, service, suffix === undefined ? { tag } : {}, form.datacenter || zone.datacenter)
+  const args = healthArgs(zone, service, suffix === undefined ? { tag } : {}, form.datacenter)
   let instances: CheckServiceNode[]
   try {
     instances = (yield* callWithMaxStale(task, 'Health.ServiceNodes', args)).Nodes ?? []

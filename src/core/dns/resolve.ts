@@ -81,7 +81,7 @@ function* lookUpName(task: Task, below: string): Resolution<void> {
   const datacenter = 'datacenter' in form && form.datacenter !== '' ? form.datacenter : zone.datacenter
   switch (form.kind) {
     case 'service':
-      yield* serviceLookup(task, form.service, form, datacenter)
+      yield* serviceLookup(task, form.service, form, form.datacenter)
       break
     case 'node':
       yield* nodeLookup(task, form.node, datacenter)

@@ -4,7 +4,9 @@ import { WeightedOrder } from '../../base/data/weighted-order.ts'
 import { formatIp, formatIpv4 } from '../../base/net/ip.ts'
 import { RandomOrder } from '../../base/random.ts'
 import { failsOpen, policyFor, type SelectionPolicy } from '../../model/catalog/selection.ts'
+import { ConsulError } from '../../model/errors.ts'
 import type { Args, Reply } from '../../model/rpc.ts'
+import { isOverage, UNLESS_HEALTHY, UNLESS_PASSING } from '../../model/sites/failover.ts'
 import { aliasRecords } from './alias.ts'
 import { addressRecord, type Endpoint, metaRecords, nodeName, srvRecord, weightOf } from './answer.ts'
 import { type Candidate, candidatesOf, healthyCandidates, type InstanceFilter, suits } from './candidates.ts'
@@ -30,25 +32,26 @@ interface Picks {
   policy: SelectionPolicy | undefined
 }
 
-/** Answers with the healthy instances, or those that the service's policy selects, in random order. */
-export function* serviceLookup(
-  task: Task,
-  service: string,
-  filter: InstanceFilter,
-  datacenter: string,
-): Resolution<void> {
+/**
+ * Answers with the healthy instances, or those that the service's policy selects, in random order.
+ * @param named the datacenter or peer in the name; with "", the lookup may fail over
+ */
+export function* serviceLookup(task: Task, service: string, filter: InstanceFilter, named: string): Resolution<void> {
   const { zone, query, env } = task
-  const args = healthArgs(zone, service, filter, datacenter)
+  const args = healthArgs(zone, service, filter, named)
   let reply: Reply<'Health.ServiceNodes'>
   try {
     reply = yield* callWithMaxStale(task, 'Health.ServiceNodes', args)
+    if (isOverage(reply)) throw new ConsulError('no-leader')
   } catch (error) {
     setErrorCode(task, error)
     return
   }
   const { type } = query.question
   const policy = policyFor(selectionFor(zone, type), service)
-  const lookup = { zone, type, datacenter, tag: filter.tag ?? '', port: filter.port, policy }
+  const hasFailedOver = reply.Datacenter !== undefined
+  const datacenter = reply.Datacenter ?? (named || zone.datacenter)
+  const lookup = { zone, type, datacenter, tag: filter.tag ?? '', port: filter.port, policy, hasFailedOver }
   const instances = reply.Nodes ?? []
   const { list, hasAliases, weighted } = yield* healthyCandidates(instances, lookup)
   if (list.length === 0 || env.keepsSource) {
@@ -59,7 +62,7 @@ export function* serviceLookup(
     if (filter.orTag === undefined) return nameError(task)
     const { answer } = task
     const byPort = answer.source
-    yield* serviceLookup(task, service, { tag: filter.orTag }, datacenter)
+    yield* serviceLookup(task, service, { tag: filter.orTag }, named)
     // If no instance has the tag either, the port is the likely meaning.
     if (answer.source?.resource === 'service' && answer.source.instances.length === 0) answer.source = byPort
     return
@@ -70,6 +73,7 @@ export function* serviceLookup(
   yield* answerInstances(task, { order, answersMax, ttl: serviceTtl(zone, service), datacenter, policy })
 }
 
+/** @param datacenter "" for the plain name of a service, which may fail over */
 export function healthArgs(
   zone: Zone,
   service: string,
@@ -87,7 +91,8 @@ export function healthArgs(
   if (ingress) args.Ingress = true
   // With the filter, an older server returns nothing instead of the ingress gateways.
   if (apiGateway) Object.assign(args, { APIGateway: true, Filter: 'Service.Kind == "api-gateway"' })
-  return withLocality(args, datacenter)
+  if (datacenter === '') args.Failover = zone.onlyPassing ? UNLESS_PASSING : UNLESS_HEALTHY
+  return withLocality(args, datacenter || zone.datacenter)
 }
 
 /**

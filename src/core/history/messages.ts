@@ -157,7 +157,10 @@ function parseObject(text: string): Record<string, unknown> {
 /** If not all events fit, the failures and removals are the ones that get a line. */
 function chatText({ datacenter, events, isTest }: Message): string {
   const isBad = ({ Type, Status }: StoredEvent) =>
-    Type === 'gap' || Type.endsWith('-deregistered') || (Type === 'health' && Status !== 'passing')
+    Type === 'gap' ||
+    Type === 'failover-started' ||
+    Type.endsWith('-deregistered') ||
+    (Type === 'health' && Status !== 'passing')
   const shown = new Set([...events.filter(isBad), ...events.filter((event) => !isBad(event))].slice(0, LINES_MAX))
   const others = new Map<string, number>()
   for (const event of events) {

@@ -1,6 +1,6 @@
 /** Which events a request selects, and how much of each its token may see. ACLs apply to the recorded names. */
 import { fold } from '../../base/text/text.ts'
-import type { HistoryRequest, StoredEvent } from '../../model/catalog/history.ts'
+import { type HistoryRequest, isFailoverEvent, type StoredEvent } from '../../model/catalog/history.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
 import { maySeeCallers, maySeeCatalogIdentity } from '../acl/callers.ts'
 import { readScope } from '../acl/read-scope.ts'
@@ -9,7 +9,7 @@ import { importedAuthorizer } from '../methods/catalog/imported.ts'
 
 const text: Field = { kind: 'text' }
 const TEXT_FIELDS =
-  'Type Node ServiceName Service ServiceID Address CheckID CheckName Status Previous Output Cause AccessorID Identity CallerAddress Author Reason'
+  'Type Node ServiceName Service ServiceID Address CheckID CheckName Status Previous Output Cause AccessorID Identity CallerAddress Author Reason Target'
 
 /** What a filter expression can test. `Service` is short for `ServiceName`. */
 export const EVENT_FIELDS: Fields = {
@@ -54,8 +54,9 @@ export function eventSelector(selection: Selection, own: Authorizer): (event: St
 
   return (event) => {
     if (!same(peer, event.PeerName) || (node !== '' && !same(node, event.Node))) return undefined
-    if (!authorizer.allowed('node', 'read', event.Node)) return undefined
-    const isOfNode = event.ServiceID === ''
+    const isOfName = isFailoverEvent(event)
+    if (!isOfName && !authorizer.allowed('node', 'read', event.Node)) return undefined
+    const isOfNode = event.ServiceID === '' && !isOfName
     if (!isOfNode && (!mayReadService(event.ServiceName) || (id !== '' && !same(id, event.ServiceID)))) return undefined
     // Only readable services count, or the node's events would show where a hidden service runs.
     const Services = event.Services.filter(mayReadService)

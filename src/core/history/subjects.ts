@@ -13,7 +13,7 @@ export const isRemoval = ({ Type }: StoredEvent) => Type === 'instance-deregiste
 export const isDrain = ({ Type }: Pick<StoredEvent, 'Type'>) => Type === 'drain-started' || Type === 'drain-ended'
 export const isTagChange = ({ Type }: StoredEvent) => Type === 'tag-added' || Type === 'tag-removed'
 
-/** Elections, gaps, changes of tags and the drains of absent instances have none. */
+/** Elections, gaps, failovers, changes of tags and the drains of absent instances have none. */
 export const hasSubject = (event: StoredEvent) => event.CheckID !== '' || isRegistration(event) || isRemoval(event)
 
 export function subjectKey({ Node, ServiceName, ServiceID, CheckID }: SubjectName): string {

@@ -64,6 +64,8 @@ export interface DnsExplanation {
   Suggestion?: string
   /** If no instance has the name's tag: the first 100 tags of the instances that the caller may read. */
   Tags?: string[]
+  /** Set if the name has failed over: the datacenter of the instances in the answer. Those left out are local. */
+  FailedOverTo?: string
   /** Set if the answer is a last known one, or from a server that has lost contact with the leader. */
   Stale?: { LastKnown: boolean; AgeMs: number }
   /** The instances that the caller may read, by reason. For a node's name, the node is the only instance. */

@@ -1,6 +1,6 @@
 /** Describes events in English, for `consul history` and for chat messages. The results may contain any character. */
 import { shownAuthor } from './drain.ts'
-import type { EventType, HistoryEvent } from './history.ts'
+import { type EventType, type HistoryEvent, isFailoverEvent } from './history.ts'
 
 const SERF_CHECK_ID = 'serfHealth'
 const SERVICES_NAMED_MAX = 5
@@ -40,11 +40,14 @@ const ACTIONS: Record<EventType, string> = {
   gap: 'gap',
   'tag-added': 'tag added',
   'tag-removed': 'tag removed',
+  'failover-started': 'failed over',
+  'failover-ended': 'failover ended',
 }
 
 /** Such as "web-1 (web) on app-1". */
 export function subjectOf({ Type, Node, ServiceID, ServiceName }: HistoryEvent): string {
   if (Type === 'gap') return 'history'
+  if (isFailoverEvent({ Type })) return `service ${ServiceName}`
   if (ServiceID === '') return `${Type === 'leader' ? 'server' : 'node'} ${Node}`
   return `${ServiceID}${ServiceID === ServiceName ? '' : ` (${ServiceName})`} on ${Node}`
 }
@@ -61,6 +64,8 @@ export function detailsOf(event: HistoryEvent): string {
   const { Type, CheckID, CheckName, Output, Cause, Author, Reason, Repeats, Since, Address, Tags = [] } = event
   const isAboutCheck = Type === 'health' || Type === 'check-removed'
   const parts = [
+    isFailoverEvent(event) &&
+      `${Type === 'failover-started' ? 'to' : 'was answered from'} ${event.Target}${Tags.length > 0 ? `, for the tag ${Tags[0]}` : ''}`,
     Type.startsWith('tag-') && someOf(Tags, TAGS_NAMED_MAX),
     Type === 'gap' && Reason === '' && `events ${Since === null ? 'before this' : `since ${Since}`} are missing`,
     Repeats > 0 && `flapping, ${Repeats + 1} changes since ${Since}`,

@@ -19,6 +19,8 @@ export const EVENT_TYPES = [
   'gap',
   'tag-added',
   'tag-removed',
+  'failover-started',
+  'failover-ended',
 ] as const
 
 export type EventType = (typeof EVENT_TYPES)[number]
@@ -79,6 +81,8 @@ export interface StoredEvent extends EventPosition, EventFields {
   Tags: readonly string[]
   /** Who had logged in for the token `AccessorID`. */
   Identity: string
+  /** The datacenter of a failover. */
+  Target: string
 }
 
 /** An event in the HTTP API and in notifications, with RFC 3339 times. */
@@ -90,6 +94,8 @@ export interface HistoryEvent extends EventFields {
   Tags?: readonly string[]
   /** Who had logged in for the token of the request. Absent for other tokens, and if the reader may not see it. */
   Identity?: string
+  /** The datacenter that a name has failed over to, or is no longer answered from. */
+  Target?: string
 }
 
 /** Files store the fields in this order, so a new field goes at the end. */
@@ -123,6 +129,7 @@ export const NO_EVENT: StoredEvent = {
   Instances: [],
   Tags: [],
   Identity: '',
+  Target: '',
 }
 
 /** The first result of a check that was registered as critical, if that is a failure. It changes no status. */
@@ -131,6 +138,9 @@ export const isFirstFailure = ({
   Status,
   Previous,
 }: Pick<EventFields, 'Type' | 'Status' | 'Previous'>): boolean => Type === 'health' && Status === Previous
+
+/** It is about a service's name, and has no node or instance. */
+export const isFailoverEvent = ({ Type }: Pick<EventFields, 'Type'>): boolean => Type.startsWith('failover-')
 
 /** Behind all events of an index. A gap has this position, at the last index that it covers. */
 export const END_OF_INDEX = 999_999_999
@@ -152,7 +162,17 @@ export function parseEventId(id: string): EventPosition | undefined {
 }
 
 export function publicEvent(event: StoredEvent): HistoryEvent {
-  const { Index: _index, Position: _position, Instances: _instances, Time, Since, Tags, Identity, ...fields } = event
+  const {
+    Index: _index,
+    Position: _position,
+    Instances: _instances,
+    Time,
+    Since,
+    Tags,
+    Identity,
+    Target,
+    ...fields
+  } = event
   const since = Since === 0 ? null : new Date(Since).toISOString()
   return {
     ID: eventId(event),
@@ -161,6 +181,7 @@ export function publicEvent(event: StoredEvent): HistoryEvent {
     Since: since,
     ...(Tags.length > 0 && { Tags }),
     ...(Identity !== '' && { Identity }),
+    ...(Target !== '' && { Target }),
   }
 }
 

@@ -63,7 +63,7 @@ export interface ServiceHealthUpdate {
   CheckServiceNode: CheckServiceNode
 }
 
-/** Exactly one of the optional fields is set, besides `UptimeMs`. */
+/** Exactly one of the optional fields is set, besides Proconsul's own. */
 export interface SubscribeEvent {
   Index: Index
   EndOfSnapshot?: boolean
@@ -73,4 +73,6 @@ export interface SubscribeEvent {
   ServiceHealth?: ServiceHealthUpdate | null
   /** Proconsul only, in the event that resumes a view: for how long the server has been running. */
   UptimeMs?: Millis
+  /** Proconsul only, with `EndOfSnapshot`: the service has a failover. The subscription is reset when that changes. */
+  HasFailover?: boolean
 }

@@ -46,6 +46,10 @@ export const DRAIN_PREFIX = 'proconsul-drain:'
 /** Starts the key of each declaration for all datacenters, whose value is JSON (core/store/sites/declarations.ts). */
 export const DECLARATION_PREFIX = 'proconsul-declared:'
 
+/** Starts the keys below, which a datacenter's own leader writes. */
+export const FAILOVER_PREFIX = 'proconsul-failover'
+/** Starts the key of each service that has failed over, whose value is a `FailoverState` as JSON. */
+export const FAILOVER_STATE_PREFIX = 'proconsul-failover-state:'
 /** Starts the key of each healthy instance of a failover's target, whose value is JSON (core/store/sites/failover.ts). */
 export const FAILOVER_ROW_PREFIX = 'proconsul-failover:'
 /** The targets of failovers that can be reached, as JSON, and when a leader last vouched for that. */

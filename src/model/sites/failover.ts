@@ -32,6 +32,12 @@ export interface FailedOver {
   OnlyPassing?: boolean
 }
 
+/** What the leader has last seen of a service that has failed over. */
+export interface FailoverState {
+  Service: string
+  FailedOver: FailedOver[]
+}
+
 /** A declaration, with its state in the datacenter that was asked. */
 export interface ListedFailover extends ServiceFailover {
   FailedOver: FailedOver[]

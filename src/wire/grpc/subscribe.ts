@@ -281,4 +281,5 @@ export const subscribeEvent = message<SubscribeEvent>({
     message<{ Events: SubscribeEvent[] | null }>({ Events: messages(1, message<SubscribeEvent>(single)) }),
   ),
   UptimeMs: uint(1000),
+  HasFailover: bool(1001),
 })

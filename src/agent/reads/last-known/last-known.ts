@@ -250,7 +250,7 @@ export class LastKnown implements LastKnownAnswers {
     this.#recorder.applyDeletions()
     this.#recorder.pull(read)
     const exact = this.#recorder.held(read)
-    const whole = this.#wholeService(read)
+    const whole = exact?.result.Datacenter === undefined ? this.#wholeService(read) : undefined
     const answer = this.#usable(whole && whole.freshAt > (exact?.freshAt ?? -Infinity) ? whole : exact, options)
     if (answer === undefined) return options.isDns ? this.#target(read, options) : undefined
     const { result } = answer
@@ -279,7 +279,8 @@ export class LastKnown implements LastKnownAnswers {
     const plain = this.#recorder.readOf(query.method, { ...args, TagFilter: false })
     if (plain?.query.variant !== '') return undefined
     this.#recorder.pull(plain)
-    const whole = this.#recorder.held(plain)
+    // Only the servers know whether a lookup with these tags fails over.
+    const whole = this.#recorder.held({ ...plain, args: { ...plain.args, Failover: 0 } })
     return whole?.isContradicted ? undefined : whole
   }
 

@@ -51,6 +51,11 @@ export function queryOf(method: KnownMethod, args: ReadArgs, ownDatacenter: stri
   return { method, datacenter, isRemote: datacenter !== ownDatacenter || PeerName !== '', subject, variant }
 }
 
+/** The key of a plain lookup's answer while that is from another datacenter. */
+export function failedOverQuery(query: Query, { Failover }: ReadArgs): Query {
+  return { ...query, subject: `${query.subject} failover ${Failover}` }
+}
+
 export function resultOf(reply: unknown): Result {
   return typeof reply === 'string'
     ? { Index: 0, LastContact: 0, KnownLeader: true, VirtualIP: reply }

@@ -11,10 +11,11 @@ import type { LastKnownConfig } from '../../config/runtime.ts'
 import { Deletions } from '../table/deletions.ts'
 import { mayHaveAnswer, type ReadArgs, type Result } from '../table/methods.ts'
 import type { OwnWrites } from '../table/own-writes.ts'
+import { isServedLocally } from '../views/queries.ts'
 import type { Views } from '../views/views.ts'
 import { type Answer, Answers } from './answers.ts'
 import { Grants, type GrantsDeps } from './grants.ts'
-import { isAnswer, isLocal, type Query, queryOf, without } from './queries.ts'
+import { failedOverQuery, isAnswer, isLocal, type Query, queryOf, without } from './queries.ts'
 
 /** Deletions of this size, about 4,000, share one pass over the answers. */
 const DELETION_BYTES_MAX = 1 << 20
@@ -112,19 +113,39 @@ export class Recorder {
     return query && { query, args, token: args.Token ?? '' }
   }
 
-  held({ query, token }: Read): Answer | undefined {
-    const grant = this.grants.find(token)
-    return grant && this.answers.get(grant, query.subject, query.variant)
+  held(read: Read): Answer | undefined {
+    const grant = this.grants.find(read.token)
+    const local = grant && this.answers.get(grant, read.query.subject, read.query.variant)
+    const remote = this.#failedOver(read)
+    if (local === undefined || remote === undefined) return local ?? remote
+    // Another kind of read may have seen the recovery.
+    return local.result.Index > remote.result.Index && isServedLocally(local.result, read.args) ? local : remote
+  }
+
+  /** The answer from another datacenter is kept apart, since all other reads of the service share the local one. */
+  #failedOver({ query, args, token }: Read): Answer | undefined {
+    const grant = args.Failover ? this.grants.find(token) : undefined
+    return grant && this.answers.get(grant, failedOverQuery(query, args).subject, query.variant)
+  }
+
+  #dropFailedOver(read: Read): void {
+    const answer = this.#failedOver(read)
+    if (answer === undefined) return
+    answer.drop()
+    this.answers.deletions += 1
   }
 
   /** @returns false if the answer is newer than this result */
   remember(read: Read, result: Result, freshAt: Instant, sentAt: Instant): boolean {
-    const { query, token } = read
+    const { args, token } = read
+    const hasFailedOver = Boolean(args.Failover) && result.Datacenter !== undefined
+    const query = hasFailedOver ? failedOverQuery(read.query, args) : read.query
     const held = this.held(read)
     // A server that has restarted or lags behind. With a leader, a lower index may be that of a restore.
     const mayBeOlder = held && (result.Index < held.result.Index || result.LastContact >= UNKNOWN_AGE)
     if (mayBeOlder && freshAt < held.freshAt) return false
     if (!this.config.enabled) return true
+    if (!hasFailedOver) this.#dropFailedOver(read)
     const grant = this.grants.find(token)
     const isTooOld = this.#deps.results.ageMs(freshAt) > this.config.maxAgeMs
     if (!isAnswer(query, result)) {
@@ -149,7 +170,9 @@ export class Recorder {
   }
 
   /** A server has refused the read, or not found its subject. */
-  onVerdict({ query, token }: Read, code: string): void {
+  onVerdict(read: Read, code: string): void {
+    const { query, token } = read
+    this.#dropFailedOver(read)
     const grant = this.grants.find(token)
     // A prepared query may have a token of its own, and a token may be local to this datacenter.
     const isRevoked = code === 'acl-not-found' && !query.isRemote && query.method !== 'PreparedQuery.Execute'

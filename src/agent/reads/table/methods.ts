@@ -23,7 +23,7 @@ export interface Result extends QueryMeta {
   Services?: object | null
   Entries?: unknown[] | null
   VirtualIP?: string
-  /** Of a prepared query's instances. */
+  /** Of the instances of a prepared query, or of a lookup that has failed over. */
   Datacenter?: string
   PeerName?: string
   /** The number of targets that a prepared query has called. */

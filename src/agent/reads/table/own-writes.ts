@@ -77,6 +77,8 @@ export class OwnWrites {
     if (since >= this.#ownNode) return false
     // An instance can enter such a result without a registration of its service.
     if (method !== 'Health.ServiceNodes' || args.Connect || args.Filter || args.NodeMetaFilters) return true
+    // Or end a failover.
+    if (result.Datacenter !== undefined) return true
     if (since < (this.#services.get(fold(args.ServiceName!)) ?? 0)) return true
     const instances = (result as Reply<'Health.ServiceNodes'>).Nodes ?? []
     return instances.some(({ Node }) => fold(Node.Node) === this.#nodeName)

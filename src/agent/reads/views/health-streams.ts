@@ -51,6 +51,8 @@ const HEADERS = { ...GRPC_HEADERS, te: 'trailers' }
 export interface StreamedInstances {
   Index: Index
   Nodes: readonly CheckServiceNode[]
+  /** The service has a failover, whose instances no stream carries. */
+  hasFailover?: boolean | undefined
 }
 
 /**
@@ -387,7 +389,7 @@ export class HealthStream implements AgeSource {
       this.#changed = false
       this.isCurrent = true
       this.#deliveredIndex = view.index
-      reader.resolve({ Index: view.index, Nodes: view.instances })
+      reader.resolve({ Index: view.index, Nodes: view.instances, ...(view.hasFailover && { hasFailover: true }) })
     } else if (this.ended !== undefined) reader.reject(new StreamEnded(this.ended))
     else return
     this.#reader = undefined

@@ -3,12 +3,15 @@
 import { deepEqual } from '../../../base/data/deep-equal.ts'
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import { type Selection, selectionOf } from '../../../core/methods/catalog/health.ts'
+import { foldTags, hasTags } from '../../../core/store/catalog/catalog-reads.ts'
 import type { ServiceSpecificRequest } from '../../../model/catalog/catalog.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import type { Reply } from '../../../model/rpc.ts'
+import { hasHealthy } from '../../../model/sites/failover.ts'
 import { checkServiceNodesJson } from '../../../wire/json/rows.ts'
 import { plainKey, queryKey } from '../table/keys.ts'
-import type { MethodWith, ReadArgs, Result } from '../table/methods.ts'
+import { type MethodWith, type ReadArgs, type Result, tagsOf } from '../table/methods.ts'
+import type { StreamedInstances } from './health-streams.ts'
 
 export type ViewMethod = MethodWith<'view'>
 
@@ -19,6 +22,9 @@ export interface Query {
 
 /** Queries with a longer key, such as those with a large filter, have no source: it would outlive their clients. */
 export const KEY_LENGTH_MAX = 1_024
+
+/** By the value of `Failover`. */
+const PLAIN_LOOKUPS = ['', 'Health.ServiceNodes/healthy', 'Health.ServiceNodes/passing']
 
 /** Whether the read allows stale data, and neither blocks nor belongs to the agent cache. */
 export function isStaleRead(args: ReadArgs): boolean {
@@ -34,7 +40,9 @@ export function keyOf(method: ViewMethod, args: ReadArgs, datacenter: string): s
   if (args.Source?.Node || args.MergeCentralConfig || args.Ingress || args.ServiceAddress) return undefined
   // Every DNS lookup computes a key, and a pass over its arguments would add a quarter to the time of a hit.
   const isPlain = !args.Connect && !args.PeerName && !args.Filter && !args.NodeMetaFilters && !args.ServiceTag
-  const key = isPlain ? plainKey(method, args) : queryKey(method, args, datacenter)
+  const key = isPlain
+    ? plainKey(args.Failover ? PLAIN_LOOKUPS[args.Failover]! : method, args)
+    : queryKey(method, args, datacenter)
   return key.length > KEY_LENGTH_MAX ? undefined : key
 }
 
@@ -49,6 +57,19 @@ export function filterOf(args: ServiceSpecificRequest): Selection | undefined {
   } catch {
     return undefined
   }
+}
+
+/** Whether only a server can answer, because the lookup may have failed over. It alone sees what ACLs hide. */
+export function mayFailOver(state: StreamedInstances | undefined, args: ReadArgs): boolean {
+  if (!state?.hasFailover || !args.Failover) return false
+  const tags = foldTags(tagsOf(args) ?? [])
+  const tagged = tags.length === 0 ? state.Nodes : state.Nodes.filter(({ Service }) => hasTags(Service, tags))
+  return !hasHealthy(tagged, args.Failover)
+}
+
+/** Whether the reply to a plain lookup has a healthy local instance. */
+export function isServedLocally({ Datacenter, Nodes }: Result, { Failover = 0 }: ReadArgs): boolean {
+  return Datacenter === undefined && hasHealthy((Nodes ?? null) as CheckServiceNode[] | null, Failover)
 }
 
 /** From this many instances on, transferring a result takes tens of milliseconds. */

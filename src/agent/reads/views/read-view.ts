@@ -23,7 +23,15 @@ import { type ResultTable, withAge } from '../table/table.ts'
 import { Account } from './account.ts'
 import { type Candidates, READS_MIN, REPEAT_MS } from './candidates.ts'
 import type { StreamedInstances } from './health-streams.ts'
-import { largeInstances, matchInstances, type Query, readWeight, sameResult } from './queries.ts'
+import {
+  isServedLocally,
+  largeInstances,
+  matchInstances,
+  mayFailOver,
+  type Query,
+  readWeight,
+  sameResult,
+} from './queries.ts'
 import type { Holder } from './source.ts'
 import type { Attachment, Sources } from './sources.ts'
 
@@ -84,6 +92,8 @@ export class ReadView implements Entry, Holder<Result | StreamedInstances> {
   #sourceUsed = false
   readonly #account = new Account()
   #mayStream = true
+  /** The lookup may have failed over, which no stream shows. It lasts until a local instance is healthy again. */
+  #needsQuery = false
   #openAt: Instant = 0
   /** The number of writes before the last RPC that confirmed the result, and before the last that equaled it. */
   #confirmed = -1
@@ -229,7 +239,9 @@ export class ReadView implements Entry, Holder<Result | StreamedInstances> {
     if (isFirst && largeInstances(this.#result) !== undefined) this.#matchSnapshot(result as Result)
     else this.#pending = result
     const isWorthwhile = source.isWatched || this.#account.onChange(readWeight(result as Result))
-    if (!isWorthwhile || this.#deps.sources.isStreamDue(attached, this.query, result as Result)) this.#closeSource()
+    const hasReturned = this.#needsQuery && !attached.selection && isServedLocally(result as Result, this.query.args)
+    if (!isWorthwhile || hasReturned || this.#deps.sources.isStreamDue(attached, this.query, result as Result))
+      this.#closeSource()
   }
 
   onReleased(hasFailed: boolean): void {
@@ -258,6 +270,7 @@ export class ReadView implements Entry, Holder<Result | StreamedInstances> {
     this.#pending = undefined
     const next = this.#filtered(pending)
     if (next === undefined) return this.#discard()
+    if (mayFailOver(pending as StreamedInstances, this.query.args)) return this.#leaveStream(held, next)
     if (this.#awaitsSnapshot) {
       // A stream is trusted once one of its states has equaled an RPC's reply.
       if (sameResult(next, held)) next.Index = held.Index
@@ -266,6 +279,14 @@ export class ReadView implements Entry, Holder<Result | StreamedInstances> {
     this.#awaitsSnapshot = false
     this.#result = next
     return next
+  }
+
+  /** @param local what the stream has. It is passed on, so that no last known answer keeps the failed instances */
+  #leaveStream(held: Result, local: Result): undefined {
+    this.#needsQuery = true
+    if (held.Datacenter === undefined && local.Index >= held.Index && !this.#awaitsSnapshot) this.#result = local
+    this.#closeSource()
+    this.#release()
   }
 
   /** @returns undefined if the filter exceeds the match budget */
@@ -321,7 +342,8 @@ export class ReadView implements Entry, Holder<Result | StreamedInstances> {
     unsuitable?.renew()
     if (this.#account.isInDebt) this.#usefulAt = host.now()
     const mayOpen = this.#account.mayOpen(readWeight(reply)) && host.now() >= this.#openAt
-    const traits = { mayStream: this.#mayStream, isEarly: this.isEarly }
+    this.#needsQuery = reply.Datacenter !== undefined || (this.#needsQuery && !isServedLocally(reply, this.query.args))
+    const traits = { mayStream: this.#mayStream && !this.#needsQuery, isEarly: this.isEarly }
     this.isEarly = false
     const attached = mayOpen ? sources.forView(this.query, this.#token, reply, traits) : undefined
     this.#attached = attached

@@ -179,11 +179,12 @@ export class StreamSource extends Source<StreamedInstances> implements Watcher<S
   ): Promise<StreamedInstances & Partial<QueryMeta>> {
     const { streams, direct } = this.#deps
     if (options.RequireConsistent) {
+      const hasFailover = (this.#stream?.view ?? this.result)?.hasFailover
       this.#stream?.close('behind')
       this.interrupt(false)
       const reply = await direct.call('Health.ServiceNodes', { ...this.#subject, ...options }, { signal })
       this.#isFromLeader = true
-      return { Index: reply.Index, Nodes: reply.Nodes ?? [], LastContact: 0 }
+      return { Index: reply.Index, Nodes: reply.Nodes ?? [], LastContact: 0, ...(hasFailover && { hasFailover }) }
     }
     if (this.#stream !== undefined) return this.#stream.next(age)
     const server = streams.preferred()

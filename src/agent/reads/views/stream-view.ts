@@ -21,6 +21,7 @@ export class View {
   servedAt: Instant = Number.NEGATIVE_INFINITY
   /** The estimated size of the instances. */
   bytes = 0
+  hasFailover = false
   /** Sorted, and parallel to `#instances`. */
   #keys: string[] = []
   #instances: CheckServiceNode[] = []
@@ -36,6 +37,8 @@ export class View {
   /** Applies an event. @returns whether the view has changed and is complete */
   apply(event: SubscribeEvent): boolean {
     if (event.EndOfSnapshot) {
+      // The event that resumes a view does not repeat it.
+      this.hasFailover ||= event.HasFailover === true
       this.index = event.Index
       return true
     }

@@ -15,7 +15,7 @@ import type { Args, CallContext, Caller, Method, Reply } from '../../../model/rp
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { afterLoss, withRemainingWait } from '../../dispatch/servers/hold.ts'
 import { type ResultTable, withAge } from '../table/table.ts'
-import { filterOf } from './queries.ts'
+import { filterOf, mayFailOver } from './queries.ts'
 import type { Holder, StreamSource } from './source.ts'
 import type { Sources } from './sources.ts'
 
@@ -75,11 +75,20 @@ export class WatchedReads {
     // A source that starts from nothing cannot tell whether the caller's index is of the same history.
     const isReread = args.RereadAfterLoss === true && source.result === undefined
     const first = source.result ?? (await source.wait(0, Math.max(until, host.now() + FIRST_RESULT_MS), signal))
-    if (first !== 'replaced' && !isReread && source.result !== undefined && source.index <= after)
-      await source.wait(after, until, signal)
+    let outcome = first === 'replaced' || isReread ? 'replaced' : 'changed'
+    while (outcome === 'changed' && source.result && source.index <= after && !mayFailOver(source.result, args)) {
+      // The caller's index may be that of a failover which the stream has yet to show.
+      const mayBeAhead = source.result.hasFailover && args.Failover
+      const waited = await source.wait(mayBeAhead ? source.index : after, until, signal)
+      outcome = waited === 'replaced' || (mayBeAhead && waited === 'changed') ? waited : 'ended'
+    }
     const { result } = source
     if (result === undefined)
       return send(withRemainingWait(isFallback ? args : afterLoss(args), host.now() - arrivedAt, config))
+    if (mayFailOver(result, args))
+      return send(
+        outcome === 'replaced' ? { MinQueryIndex: 0 } : withRemainingWait(args, host.now() - arrivedAt, config),
+      )
     const meta = withAge({ Index: result.Index }, results.ageMs(source.watch.age.freshAt()), source.knowsLeader)
     if (!MaxStaleDuration || meta.LastContact <= MaxStaleDuration) {
       const Nodes = await host.scheduler.run(filter.select(result.Nodes), signal)

@@ -2,6 +2,7 @@
  * Publishes service health changes to subscribers, derived from the stream of commits. Services without subscribers
  * cost nothing, and the cost of a commit is proportional to what it changed.
  */
+
 import { BoundedCache } from '../../../base/cache/bounded-cache.ts'
 import { guarded } from '../../../base/containment.ts'
 import type { Index, Instant, Millis } from '../../../base/text/units.ts'
@@ -16,14 +17,17 @@ import {
   healthUpdates,
   nodeUpdates,
 } from '../../../core/store/catalog/health-updates.ts'
+import { findDeclaration } from '../../../core/store/sites/declarations.ts'
+import { declaredIn } from '../../../core/store/sites/failover.ts'
 import type { Commit, Store } from '../../../core/store/store.ts'
 import { Admission, type AdmissionLimits } from '../../../host/admission.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
 import type { Scheduler } from '../../../host/scheduler.ts'
+import { SERVICE_HEALTH } from '../../../model/catalog/subscribe.ts'
 import { COMMAND_NUMBERS } from '../../../model/command.ts'
 import { statusOf } from '../../../serve/grpc/status.ts'
 import { eventFrame } from '../../../wire/grpc/event-frames.ts'
-import type { GrpcError } from '../../../wire/grpc/frames.ts'
+import { GRPC, GrpcError } from '../../../wire/grpc/frames.ts'
 import { Feed, type View } from './feed.ts'
 import { Reader } from './reader.ts'
 import type { Subscriber } from './subscriber.ts'
@@ -40,6 +44,10 @@ export const SNAPSHOTS: AdmissionLimits = { slots: 64, leaseMs: 500, lane: 'reco
 const HEALTH_COMMANDS = new Set<number>([COMMAND_NUMBERS.Register, COMMAND_NUMBERS.Deregister, COMMAND_NUMBERS.Txn])
 
 const NEW_SNAPSHOT = eventFrame({ Index: 0, NewSnapshotToFollow: true })
+const REDECLARED = new GrpcError(
+  GRPC.aborted,
+  'subscription reset: the failover of the service changed, subscribe again',
+)
 
 export interface Access {
   authorizer: Authorizer
@@ -133,11 +141,11 @@ export class Publisher {
   /**
    * Continues a subscription under other permissions. A reset would cost a snapshot, and with Consul's agents a new
    * connection too.
-   * @returns false if it must be reset, because changes are on their way to the subscriber
+   * @returns false if it must be reset, because changes are on their way to the subscriber, or it may have to learn of a failover
    */
   reauthorize(subject: HealthSubject, subscriber: Subscriber, authorizer: Authorizer): boolean {
     const feed = this.#subjects.get(healthSubject(subject))
-    if (feed === undefined || this.#tasks.length > 0) return false
+    if (feed === undefined || this.#tasks.length > 0 || this.#failoverOf(subject) !== undefined) return false
     return feed.changeVisibility(subscriber, visibilityOf(authorizer, subject), this.#store.applied)
   }
 
@@ -157,6 +165,10 @@ export class Publisher {
     const visibility = visibilityOf(access.authorizer, subject)
     const feed = this.#feedOf(subject)
     const reader = new Reader(feed, subscriber, visibility)
+    const declared = this.#failoverOf(subject)
+    reader.hasFailover =
+      declared !== undefined &&
+      [declared, subject.service].some((name) => access.authorizer.allowed('service', 'read', name))
     try {
       if (!this.#mayResume(access, index) || !feed.resume(reader, index)) {
         if (index > 0 && access.isConsulAgent) reader.sendWithSnapshot(NEW_SNAPSHOT)
@@ -172,6 +184,12 @@ export class Publisher {
       feed.remove(subscriber)
       if (feed.readers.size === 0) this.#drop(feed)
     }
+  }
+
+  /** @returns the name under which the service has a failover, if it has one */
+  #failoverOf({ topic, service, peer }: HealthSubject): string | undefined {
+    if (topic !== SERVICE_HEALTH || peer) return undefined
+    return this.#store.read((txn) => findDeclaration(txn, 'failover', service))?.Service
   }
 
   /** An index identifies a view only if that was complete, and the state was not replaced. Index 1 stands for 0 too. */
@@ -208,7 +226,10 @@ export class Publisher {
     if (this.#tasks.length > 0) this.#scheduler.start('streams', this.#runTasks(), (error) => this.#failTasks(error))
   }
 
-  #onCommit({ index, changes }: Commit): void {
+  #onCommit({ index, changes, command }: Commit): void {
+    const service = command?.type === 'SystemMetadata' ? declaredIn(command.body.Entry?.Key ?? '') : undefined
+    const redeclared = service && this.#subjects.get(healthSubject({ topic: SERVICE_HEALTH, service }))
+    if (redeclared) this.#end(redeclared, REDECLARED)
     const crowded: DeferredNode[] = []
     const updates = this.#store.read((txn) => healthUpdates(txn, changes, this.#subjects, crowded))
     if (crowded.length === 0 && this.#tasks.length === 0) this.#enqueue(index, updates)

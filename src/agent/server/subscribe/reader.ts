@@ -2,12 +2,14 @@
  * One subscriber's position in the snapshot and the change log of a subject. It holds no events of its own: it takes
  * the next ones when the subscriber can receive them.
  */
+
 import { currentActivity, startActivity } from '../../../base/metrics/activity.ts'
 import type { Index } from '../../../base/text/units.ts'
 import type { Admission } from '../../../host/admission.ts'
 import type { Cancel } from '../../../host/host.ts'
 import type { Scheduler } from '../../../host/scheduler.ts'
 import { statusOf } from '../../../serve/grpc/status.ts'
+import { eventFrame } from '../../../wire/grpc/event-frames.ts'
 import type { Link } from './change-log.ts'
 import type { EventList, Output } from './event-list.ts'
 import type { Subscriber } from './subscriber.ts'
@@ -54,6 +56,8 @@ interface Loading {
 export class Reader {
   readonly subscriber: Subscriber
   readonly visibility: Visibility
+  /** Whether its snapshot says that the service has a failover. */
+  hasFailover = false
   readonly #owner: ReaderOwner
   /** The next batch to read. Undefined when idle, so that one that is seldom woken retains nothing. */
   #link: Link | undefined
@@ -235,7 +239,12 @@ export class Reader {
     if (needed > this.#readIndex) return false
     leave?.()
     this.#loading = this.#link = undefined
-    this.#send(this.#owner.endOfSnapshot(this.#index))
+    const Index = this.#index
+    this.#send(
+      this.hasFailover
+        ? eventFrame({ Index, EndOfSnapshot: true, HasFailover: true })
+        : this.#owner.endOfSnapshot(Index),
+    )
     return false
   }
 }

@@ -86,6 +86,7 @@ function* compare(found: DnsExplanation, query: Query, answer: Answer, scene: Sc
   const mayBeFiltered = isFiltered || (dns !== undefined && !isLocal && !isAuthenticated(caller.secret))
   const mayReadName = name === undefined || (name === '' ? caller.readsAll(resource) : caller.mayRead(resource, name))
   if (!mayReadName) found.MissingPermissions.push(`${resource}:read`)
+  else if (hasFailedOver(found, answer.source)) found.FailedOverTo = answer.source!.datacenter
   if (resource === 'service' && !caller.readsAll('node')) found.MissingPermissions.push('node:read')
   if (found.MissingPermissions.length === 0 && mayBeFiltered) found.MissingPermissions.push('service:read', 'node:read')
   const seesAll = found.MissingPermissions.length === 0
@@ -124,13 +125,21 @@ function* readCatalog(found: DnsExplanation, query: Query, scene: Scene): Explai
     return undefined
   }
   if (source?.resource !== 'service') return { source, all: [], datacenter: Datacenter }
-  if (Kind !== 'query' && !source.filter.tag) return { source, all: source.instances, datacenter: source.datacenter }
+  const isElsewhere = hasFailedOver(found, source)
+  if (Kind !== 'query' && !source.filter.tag && !isElsewhere)
+    return { source, all: source.instances, datacenter: source.datacenter }
 
   const definition = Kind === 'query' ? yield* readDefinition(Target, Datacenter, zone) : undefined
-  // After a failover, the instances of the query's own datacenter tell why it failed over.
-  const datacenter = Kind === 'query' && !definition?.Peer ? Datacenter : source.datacenter
+  // After a failover, the instances of the name's own datacenter tell why it failed over.
+  const datacenter = isElsewhere || (Kind === 'query' && !definition?.Peer) ? Datacenter : source.datacenter
   const args = healthArgs(zone, source.name, { connect: definition?.Connect === true }, datacenter)
   return { source, definition, datacenter, all: (yield* callRpc('Health.ServiceNodes', args)).Nodes ?? [] }
+}
+
+function hasFailedOver({ Lookup }: DnsExplanation, source: Answer['source']): boolean {
+  return (
+    Lookup.Kind === 'service' && Lookup.Peer === '' && source !== undefined && source.datacenter !== Lookup.Datacenter
+  )
 }
 
 function* readDefinition(name: string, Datacenter: string, zone: Scene['zone']): Explaining<Catalog['definition']> {

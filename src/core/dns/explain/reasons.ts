@@ -88,6 +88,10 @@ export function* groupInstances(
   function reasonOf(key: string, instance: CheckServiceNode): DnsReason {
     const seen = returned.get(key)
     if (seen === undefined) {
+      const { tag = '' } = own.filter
+      const isPassedOver = !isQuery && own.datacenter !== catalog?.datacenter && !matching.has(key)
+      if (isPassedOver && (tag === '' || instance.Service.Tags?.some((each) => fold(each) === tag)))
+        return healthReason(instance, rule) ?? 'not-yet-seen'
       if (!matching.has(key)) return isQuery ? (healthReason(instance, rule) ?? 'query-filter') : 'tag'
       return absenceReason(answer, own.datacenter, scene, instance.Node.Node, instance.Service.Service)
     }
@@ -111,14 +115,21 @@ export function* groupInstances(
     groups.add(reasonOf(key, instance), () => describe(instance))
     if (slice.full(INSTANCE_UNITS)) yield
   }
-  // The caller's permissions are known only for this datacenter.
-  for (const [key, instance] of served.datacenter === zone.datacenter ? returned : []) {
+  // The caller's permissions are known only for this datacenter. They also decide after a failover.
+  const isAuthorizedHere =
+    served.datacenter === zone.datacenter ||
+    (Lookup.Kind === 'service' && Lookup.Datacenter === zone.datacenter && Lookup.Peer === '')
+  for (const [key, instance] of isAuthorizedHere ? returned : []) {
     if (slice.full(INSTANCE_UNITS)) yield
     const mayRead = caller.mayRead('node', instance.Node.Node) && caller.mayRead('service', instance.Service.Service)
     if (mayRead && !current.has(key)) groups.add(reasonOf(key, instance), () => describe(instance))
   }
   const { nodeName: Node, datacenter } = zone
-  const wouldSeeLocal = Lookup.Kind === 'service' && own.datacenter === datacenter && caller.mayRead('node', Node)
+  const wouldSeeLocal =
+    Lookup.Kind === 'service' &&
+    catalog?.source !== undefined &&
+    catalog.datacenter === datacenter &&
+    caller.mayRead('node', Node)
   for (const { Service, ID, Address, Port } of wouldSeeLocal ? scene.local : []) {
     if (slice.full()) yield
     if (fold(Service) !== Lookup.Target || !caller.mayRead('service', Service)) continue

@@ -10,6 +10,7 @@ import type {
   IndexedHealthChecks,
 } from '../../../model/catalog/health-methods.ts'
 import type { Found, QueryOptions, QuerySource, ToDatacenter } from '../../../model/query.ts'
+import { hasHealthy } from '../../../model/sites/failover.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
 import {
   CHECK_SERVICE_NODE_FIELDS,
@@ -29,6 +30,7 @@ import type { ReadTxn } from '../../store/engine/rows.ts'
 import { filterRows } from '../../store/engine/slices.ts'
 import { configKey, serviceNamePrefix } from '../../store/engine/tables.ts'
 import { apiGatewayInstances, connectInstancesInSlices, ingressInstances } from '../../store/mesh/connect-reads.ts'
+import { failoverFor, firstTarget, targetsIndex } from '../../store/sites/failover.ts'
 import { refused, requirePermission } from '../errors.ts'
 import { type MethodTable, sliced, withoutIndex } from '../table.ts'
 import { withPeerReads } from './imported.ts'
@@ -77,6 +79,11 @@ export const healthMethods = withPeerReads({
       const found = yield* instancesFor(txn, args)
       const mayRead = (instance: CheckServiceNode) => mayReadInstance(authorizer, instance)
       const mayReadAll = readsAll(authorizer, 'node') && readsAll(authorizer, 'service')
+      // Instances that the token may not read count too.
+      if (args.Failover && !hasHealthy(found.Nodes, args.Failover)) {
+        const elsewhere = yield* failOver(txn, args, found, mayReadAll ? undefined : mayRead)
+        if (elsewhere !== undefined) return elsewhere
+      }
       if ((args.TagFilter || hasMeta(args)) && !mayReadAll) {
         const unfiltered = { ...args, NodeMetaFilters: null, ServiceTag: '', ServiceTags: [] }
         const candidates = (yield* instancesFor(txn, unfiltered)).Nodes ?? []
@@ -100,10 +107,31 @@ export const healthMethods = withPeerReads({
   },
 } satisfies Partial<MethodTable>)
 
+/**
+ * For a lookup without a healthy local instance. Others read nothing of failovers, and so do not watch the targets.
+ * @param local gets the index that the lookup has even if no target has an instance
+ * @returns undefined if the lookup keeps its local result
+ */
+function* failOver(
+  txn: ReadTxn,
+  args: ServiceSpecificRequest,
+  local: Found<IndexedCheckServiceNodes>,
+  mayRead: ((instance: CheckServiceNode) => boolean) | undefined,
+): Slices<Found<IndexedCheckServiceNodes> | undefined> {
+  if (args.Connect || args.Ingress || args.PeerName || args.Filter || args.MergeCentralConfig || hasMeta(args)) return
+  const tags = wantedTags(args) ?? []
+  const declared = failoverFor(txn, args.ServiceName, tags)
+  if (declared === undefined) return
+  local.Index = Math.max(local.Index, targetsIndex(txn, args.ServiceName))
+  const target = yield* firstTarget(txn, declared, tags, args.Failover!)
+  const Nodes = target && mayRead ? yield* filterRows(target.Nodes, mayRead) : target?.Nodes
+  return Nodes?.length ? { Index: local.Index, Nodes, Datacenter: target!.Datacenter } : undefined
+}
+
 /** The index of a service that has instances is its own, so the most common watch needs no comparison. */
 function comparedInstances(found: Found<IndexedCheckServiceNodes>, args: ServiceSpecificRequest): object | undefined {
   const hasOwnIndex = Boolean(found.Nodes?.length) && !args.Connect && !args.Ingress && !args.MergeCentralConfig
-  return hasOwnIndex ? undefined : withoutIndex(found)
+  return hasOwnIndex && found.Datacenter === undefined ? undefined : withoutIndex(found)
 }
 
 /** As in Consul, a Connect query takes precedence over a tag filter, and a tag filter over an ingress query. */

@@ -17,12 +17,18 @@ import { NOTIFY_CURSOR_PREFIX, NOTIFY_LEDGER_PREFIX } from '../../../model/catal
 import type { Cause } from '../../../model/catalog/origin.ts'
 import { lacksResult } from '../../../model/catalog/starting.ts'
 import { unsyncedKindOf } from '../../../model/catalog/unsynced-check.ts'
-import { DRAIN_PREFIX, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
+import {
+  DRAIN_PREFIX,
+  FAILOVER_PREFIX,
+  FAILOVER_STATE_PREFIX,
+  type SystemMetadata,
+} from '../../../model/cluster/system-metadata.ts'
 import { tokenByAccessor } from '../acl/acl.ts'
 import { tokenBySecret } from '../acl/acl-reads.ts'
 import type { Change, ReadTxn, TableName } from '../engine/rows.ts'
 import { checkKey, fold, nodeKey, nodePrefix, serviceKey } from '../engine/tables.ts'
 import { catalogOf } from '../peering/imported.ts'
+import { switchesOf } from '../sites/failover-events.ts'
 import type { Commit } from '../store.ts'
 import { drainHolding } from './drain-records.ts'
 
@@ -60,7 +66,9 @@ export function concernsHistory({ changes, command }: Commit): boolean {
   // Otherwise a destination's cursor could never reach the end of the history, which its own write would extend.
   const key = command?.type === 'SystemMetadata' ? command.body?.Entry?.Key : undefined
   if (key?.startsWith(NOTIFY_CURSOR_PREFIX) || key?.startsWith(NOTIFY_LEDGER_PREFIX)) return false
-  return command?.stamp?.leader !== undefined || changes.some(({ table }) => KINDS[table] !== undefined)
+  if (command?.stamp?.leader !== undefined) return true
+  if (key?.startsWith(FAILOVER_PREFIX)) return key.startsWith(FAILOVER_STATE_PREFIX)
+  return changes.some(({ table }) => KINDS[table] !== undefined)
 }
 
 export function isFailing(check: Pick<HealthCheck, 'Status'> | undefined): boolean {
@@ -164,6 +172,8 @@ class Derivation {
       if (KINDS[table] === 'service' && before && after) this.#retag(before as ServiceRow, after as ServiceRow)
     // A server of 0.7.0 lacks these.
     for (const [before, after] of changedWithoutResult(changes)) this.#firstResult(before, after)
+    for (const { table, before, after } of changes)
+      if (table === 'system-metadata') this.#failover(before as SystemMetadata, after as SystemMetadata)
     return this.#events
   }
 
@@ -284,6 +294,16 @@ class Derivation {
     else this.#setToken(event, AccessorID, drain.Identity)
     this.#drains ??= new Map()
     this.#drains.set(`${event.Type} ${checkKey(Node, drainCheckId(ID))}`, event)
+  }
+
+  #failover(before: SystemMetadata | undefined, after: SystemMetadata | undefined): void {
+    for (const { Service, Tag, Datacenter, OnlyPassing, isStart } of switchesOf(before, after)) {
+      const event = this.#add(isStart ? 'failover-started' : 'failover-ended', '', '')
+      event.ServiceName = Service
+      event.Target = Datacenter
+      if (Tag !== '') event.Tags = [Tag]
+      if (isStart && OnlyPassing) event.Reason = 'only for lookups that reject warnings'
+    }
   }
 
   #add(type: EventType, node: string, peer: string): StoredEvent {

@@ -59,6 +59,15 @@ export function findingsOf(
     const Remedy = 'Set ports.dns, by default 8600, and restart the agent.'
     drafts.push({ Check: 'dns-disabled', Summary: 'This agent does not listen for DNS queries.', Remedy })
   }
+  if (explanation.FailedOverTo !== undefined) {
+    drafts.push({
+      Severity: 'warning',
+      Check: 'dns-failed-over',
+      Summary: `${explanation.Name.slice(0, -1)} has failed over to ${explanation.FailedOverTo}, because no instance in ${Agent.Datacenter} is healthy.`,
+      Remedy: `Repair or start an instance in ${Agent.Datacenter}. Lookups then return to it by themselves.`,
+      Manual: 'reference/failover.md',
+    })
+  }
   if (Problem !== undefined) {
     const draft = problemFinding(Problem, explanation, support)
     drafts.push({ ...draft, Evidence: [...(draft.Evidence ?? []), ...(error === undefined ? [] : [error])] })

@@ -37,6 +37,7 @@ export function formatExplanation({ Explanation }: { Explanation: DnsExplanation
   const { Name, Type, Agent, Answer, Groups } = Explanation
   const lines = [`${Name} ${Type}${Agent.Node && ` on ${Agent.Node}`}${Answer ? `: ${answerText(Answer)}` : ''}`]
   if (Agent.Token !== undefined) lines.push(tokenText(Agent))
+  if (Explanation.FailedOverTo !== undefined) lines.push(`Failed over to ${Explanation.FailedOverTo}`)
   for (const group of Groups) {
     const verdict = `${group.InAnswer ? 'In the answer' : 'Left out'} ${REASON_TEXTS[group.Reason]}`.trimEnd()
     lines.push('', `${verdict}: ${group.Count}`)

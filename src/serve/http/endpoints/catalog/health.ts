@@ -1,13 +1,16 @@
 /** `/v1/health/…`: checks, and service instances with their checks (agent/health_endpoint.go). */
 
 import type { BodyChunks, HttpResponse } from '../../../../host/host.ts'
+import type { ServiceSpecificRequest } from '../../../../model/catalog/catalog.ts'
 import { withMirrors } from '../../../../model/catalog/drain-mirrors.ts'
 import type {
   CheckServiceNode,
   IndexedCheckServiceNodes,
   IndexedHealthChecks,
 } from '../../../../model/catalog/health-methods.ts'
+import { ConsulError } from '../../../../model/errors.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
+import { isOverage, UNLESS_PASSING } from '../../../../model/sites/failover.ts'
 import { chunksOf, encodeInPart } from '../../../../wire/json/gaps.ts'
 import type { Depth } from '../../../../wire/json/json.ts'
 import { checkListEncoder, checkServiceNodesChunks, checkServiceNodesJson } from '../../../../wire/json/rows.ts'
@@ -75,6 +78,7 @@ function instances(
     ...kind,
   }
   requireRest(exchange, 'Missing service name')
+  if (isPlainLookup(exchange, args)) (args as ServiceSpecificRequest).Failover = UNLESS_PASSING
   const blocksOrCached = args.UseCache || (args.MinQueryIndex ?? 0) > 0
   const streams =
     exchange.context.streams &&
@@ -88,7 +92,8 @@ function instances(
       exchange.metaOnFailure = false
       throw new HttpError(400, 'Invalid value for ?passing')
     }
-    const rows = translateInstances(exchange, args.Datacenter, reply.Nodes ?? [])
+    if (isOverage(reply)) throw new ConsulError('no-leader')
+    const rows = translateInstances(exchange, reply.Datacenter ?? args.Datacenter, reply.Nodes ?? [])
     const found = passingOnly ? onlyPassing(rows) : rows
     const body = isLong(found) ? checkServiceNodesChunks : instancesBody
     const response = bodyWithMeta(reply, body(found, exchange.depth), consistencyOf(options))
@@ -97,6 +102,19 @@ function instances(
   }
   const uncached = () => callCatalog(exchange, 'Health.ServiceNodes', args, respond)
   return callCached(exchange, 'Health.ServiceNodes', args, uncached, respond)
+}
+
+/** Whether it may fail over. A request that names a datacenter, even this one, gets that datacenter's instances. */
+function isPlainLookup({ params }: RpcExchange, args: ServiceSpecificRequest): boolean {
+  if (wantsPassing(params) !== true || params.get('dc') || params.get('datacenter')) return false
+  return !(
+    args.Connect ||
+    args.Ingress ||
+    args.PeerName ||
+    args.Filter ||
+    args.NodeMetaFilters ||
+    args.MergeCentralConfig
+  )
 }
 
 /** Consul serves some queries from its streaming backend and reports that in a header. */

@@ -207,8 +207,9 @@ export const CATALOG_SCHEMAS = {
       Since: orNull(time),
       Approximate: boolean,
       Tags: list(string),
+      Target: string,
     },
-    ['Tags', 'Identity'],
+    ['Tags', 'Identity', 'Target'],
   ),
   HistoryPage: object({
     Events: list(ref('HistoryEvent')),
