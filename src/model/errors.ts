@@ -96,6 +96,7 @@ const KINDS = {
   'unknown-check': /Unknown check/,
   /** The store, unlike the ACL check before it, did not find the service of a check. */
   'missing-service': /Missing service registration/,
+  'missing-node': /Missing node registration/,
 } as const
 
 export type ErrorKind = keyof typeof KINDS

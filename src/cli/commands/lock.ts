@@ -17,6 +17,7 @@ import { HTTP_FLAGS } from '../http-flags.ts'
 import { aborted, awaitGroupSignal, HANGUP_EXIT_CODE, interruptible } from '../interrupt.ts'
 import { conflictAdvice } from '../lock-advice.ts'
 import { joinPath, makeLock } from '../locking.ts'
+import { isRemote, NoRemoteSession, remoteSessions } from '../remote-session.ts'
 import { errorOfResponse } from '../response-error.ts'
 
 const MONITOR_RETRY = 3
@@ -63,7 +64,9 @@ export const commands = {
         await consul.agent.self().catch((error: unknown) => {
           if (errorOfResponse(error)?.code !== 'permission-denied') throw error
         })
+        const { datacenter } = flags
         const options: LockCommandOptions = {
+          remote: datacenter && (await isRemote(consul, datacenter)) ? datacenter : undefined,
           prefix,
           child,
           limit,
@@ -92,6 +95,8 @@ export const commands = {
 }
 
 interface LockCommandOptions {
+  /** The lock's datacenter, unless it is the agent's own. */
+  remote: string | undefined
   prefix: string
   child: string[]
   limit: number
@@ -119,7 +124,7 @@ async function runWithLock(
   job: Job,
   signal: AbortSignal,
 ): Promise<number> {
-  const { prefix, limit, verbose } = options
+  const { prefix, limit, verbose, remote } = options
   const logVerbose = (line: string) => {
     if (verbose) io.out(line)
   }
@@ -129,12 +134,19 @@ async function runWithLock(
     limit === 1 ? `Setting up lock at path: ${path}` : `Setting up semaphore (limit ${limit}) at prefix: ${prefix}`,
   )
   if (path === '') return fail(io, 'Lock setup failed: missing prefix')
-  const lock = makeLock(consul, { ...options, path })
+  const lock = makeLock(
+    { kv: consul.kv, session: remote ? remoteSessions(consul, remote) : consul.session },
+    { ...options, path },
+  )
   logVerbose('Attempting lock acquisition')
   let held: Held | null
   try {
     held = await lock.acquire(signal)
   } catch (error) {
+    if (error instanceof NoRemoteSession) {
+      io.err(`Lock acquisition failed: failed to create session: ${messageOf(error.cause)}`)
+      return fail(io, error.message)
+    }
     io.err(`Lock acquisition failed: ${lock.describe(error)}`)
     // If the advice cannot be worked out, the error stands alone.
     const advice = error instanceof LockConflict && (await conflictAdvice(consul, prefix, limit).catch(() => undefined))
