@@ -33,6 +33,7 @@ import {
   remoteDatacenter,
   routeArgs,
 } from './routing.ts'
+import type { ExplainFailover } from './servers/anonymous-failover.ts'
 import type { Condition } from './servers/condition.ts'
 import { failOver } from './servers/failover.ts'
 import type { Forwarding } from './servers/forwarding.ts'
@@ -58,6 +59,7 @@ export interface DispatchDeps extends LocalWritesDeps {
   /** Absent where servers do not call each other. */
   condition?: Pick<Condition, 'isCutOff' | 'quorumAt' | 'onCutOff' | 'onMajority' | 'expectsLeader'>
   callRemote: Forwarding['callRemote']
+  explainFailover?: ExplainFailover
   writes?: Forwarding['writes']
   /** Absent where all servers run this version. */
   features?: Pick<FeatureGate, 'check' | 'refusal' | 'lacking'>
@@ -100,7 +102,7 @@ export class Dispatch implements Caller {
       store,
       freshness: this.#freshness,
       resolveToken,
-      failOver: (failover, _method, _args, { signal }) => failOver(host, this, failover, signal),
+      failOver: (failover, _method, _args, { signal }) => failOver(host, this, failover, signal, deps.explainFailover),
       datacenters: () => this.#datacenters(),
       meters: this.#meters,
       verifyLeader: () => replica.verify(),

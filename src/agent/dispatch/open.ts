@@ -26,6 +26,7 @@ import { type Gate, makeGate } from './gate/gate.ts'
 import { type Admit, requestLimiter } from './gate/request-limits.ts'
 import { methodTable } from './method-table.ts'
 import type { ServerAcls } from './server-acls.ts'
+import { failoverExplainer } from './servers/anonymous-failover.ts'
 import { Condition, type ConditionDeps } from './servers/condition.ts'
 import type { Forwarding } from './servers/forwarding.ts'
 import type { KvRestores } from './writes/kv-restore.ts'
@@ -113,6 +114,13 @@ export function openDispatch(agent: OpenDispatchDeps, components: DispatchingSer
     pool: { call: toLeader.call, evict: forwarding.pool.evict },
     condition,
     callRemote: forwarding.callRemote,
+    explainFailover: failoverExplainer({
+      datacenter: config.datacenter,
+      host,
+      localTokens: forwarding.localTokens,
+      resolveToken,
+      log,
+    }),
     writes: forwarding.writes,
     exactlyOnce: raft.exactlyOnce,
     features,

@@ -11,6 +11,7 @@ import { Cancellation } from '../../../model/cancellation.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Caller, CancelSignal, Method, Reply } from '../../../model/rpc.ts'
 import { WithheldTokenError } from '../../acl/withheld-token.ts'
+import type { ExplainFailover } from './anonymous-failover.ts'
 
 /** The next target is called too if a target has been silent for this long. */
 export const STAGGER_MS: Millis = 500
@@ -96,8 +97,11 @@ export async function failOver<M extends Method>(
   caller: Pick<Caller, 'call'>,
   { failoverTargets, isFinal, result }: Failover<M>,
   signal: CancelSignal | undefined,
+  explain?: ExplainFailover,
 ): Promise<FoundOnce<M> | Reply<M>> {
   const call = (target: number, signal: CancelSignal) =>
     caller.call('PreparedQuery.ExecuteRemote', failoverTargets[target]!, { signal })
-  return result(await callTargets(host, { count: failoverTargets.length, call, isFinal }, signal))
+  const found = result(await callTargets(host, { count: failoverTargets.length, call, isFinal }, signal))
+  // Only `PreparedQuery.Execute` fails over.
+  return explain ? ((await explain(failoverTargets, found as Reply<'PreparedQuery.Execute'>)) as Reply<M>) : found
 }
