@@ -33,6 +33,7 @@ import { announceIdentity, identityTags } from './network/gossip/server-identity
 import { peersHost } from './network/tls/dial.ts'
 import type { NodeDeps, RunningNode } from './node.ts'
 import { runCommon, withPorts } from './node.ts'
+import { federationHandler } from './operations/diagnostics/federation-handler.ts'
 import { serverRestartRole } from './operations/restart/server-role.ts'
 import { handOverBeforeStop, leaveRaft } from './raft/leave.ts'
 import { openRaft } from './raft/open.ts'
@@ -192,6 +193,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   agentless.attach(leader)
   const handlers = {
     ...serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, self: backend.self }),
+    ...federationHandler(agent, { pools, acls, dispatch, leader }),
     ...peering.handlers,
     ...agentless.handlers,
     ...history.handlers,

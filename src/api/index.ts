@@ -61,6 +61,7 @@ export type {
   RotationProgress,
 } from '../model/cluster/enrollment.ts'
 export type { FeatureGate, FeatureGateSetResponse } from '../model/cluster/feature-gates.ts'
+export type { FederationReport, RemoteDatacenter, ReplicationFailure } from '../model/cluster/federation.ts'
 export type { ComparedServer, RebuiltReplica, ReplicaComparison } from '../model/cluster/replicas.ts'
 export type { SkipEntryResult } from '../model/cluster/skip-entry.ts'
 export type { TopAgent, TopCaller, TopDimension, TopReport, TopSort, TopUsage } from '../model/cluster/top.ts'

@@ -266,6 +266,7 @@ const CALLS: Record<string, (consul: Consul) => Promise<unknown> | Promise<unkno
   'enrollment.removeNode': ({ enrollment }) => enrollment.removeNode('a'),
   'enrollment.confirm': ({ enrollment }) => enrollment.confirm({ Codes: [] }),
   'enrollment.rotate': ({ enrollment }) => enrollment.rotate({ Kind: 'ca' }),
+  'operator.federation': ({ operator }) => operator.federation(),
   'operator.replicas': ({ operator }) => operator.replicas(),
   'operator.compareReplicas': ({ operator }) => operator.compareReplicas(),
   'operator.rebuildReplica': ({ operator }) => operator.rebuildReplica('a', { from: 'b' }),

@@ -366,6 +366,7 @@ const HANDLERS = {
   'Operator.ReplicaStep': { ...LOCAL_READ, size: 'small' },
   'Operator.Replicas': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.ServerHealth': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
+  'Operator.Federation': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
   'Operator.Diagnose': { ...OPERATOR_READ, server: 'any', retry: 'never', size: 'small' },
   'Operator.Denials': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },
   'Operator.Top': { ...OPERATOR_READ, server: 'any', retry: 'repeatable', actsForAll: true },

@@ -5,7 +5,7 @@ import type { UiService } from '../../src/api/index.ts'
 import { readStatus } from '../../src/tools/doctor/status/status.ts'
 import { sampled } from '../support/gate.ts'
 import { Datacenter, ROOT, runIn } from './agents/datacenter.ts'
-import { clientOf, runDoctor, type Send } from './agents/doctor.ts'
+import { clientOf, runDoctor, type Send, withoutTimeouts } from './agents/doctor.ts'
 import { bodyOf, type Machine } from './agents/machine.ts'
 
 class Site extends Datacenter {
@@ -28,15 +28,6 @@ class Site extends Datacenter {
   powerOff(): void {
     for (const machine of this.machines) machine.powerOff()
   }
-}
-
-/** The client's timeouts run on the real clock. */
-function withoutTimeouts<T extends object>(client: T): T {
-  const stripped = (arg: unknown) => (arg instanceof Object && 'timeoutMs' in arg ? { ...arg, timeoutMs: 0 } : arg)
-  return new Proxy(client, {
-    get: (target, key) => withoutTimeouts(Reflect.get(target, key) as object),
-    apply: (target, _, args) => Reflect.apply(target as () => unknown, undefined, args.map(stripped)),
-  })
 }
 
 const sender =

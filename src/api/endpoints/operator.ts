@@ -4,6 +4,7 @@ import type { Index } from '../../base/text/units.ts'
 import type { AgentlessStatus } from '../../model/catalog/agentless.ts'
 import type { BackupStatus } from '../../model/cluster/backup.ts'
 import type { FeatureGate, FeatureGateSetResponse } from '../../model/cluster/feature-gates.ts'
+import type { FederationReport } from '../../model/cluster/federation.ts'
 import type { RebuiltReplica, ReplicaComparison } from '../../model/cluster/replicas.ts'
 import type { SkipEntryResult } from '../../model/cluster/skip-entry.ts'
 import type { TopReport } from '../../model/cluster/top.ts'
@@ -173,6 +174,8 @@ export interface Operator {
    * state. A Proconsul extension.
    */
   skipEntry(index: Index, options?: RequestOptions & { lostServers?: string[] }): Promise<SkipEntryResult>
+  /** What the leader observes of the other datacenters, and of replication. A Proconsul extension. */
+  federation(options?: RequestOptions): Promise<FederationReport>
   /** The latest comparison of the servers' states. A Proconsul extension, like the next two. */
   replicas(options?: OperatorReadOptions): Promise<ReplicaComparison>
   /** Compares the servers' states now. */
@@ -248,6 +251,9 @@ export function makeOperator(caller: Caller): Operator {
       return decodeJson<SkipEntryResult>(
         expectOk(await caller.send('POST', '/v1/operator/raft/skip-entry', options, parameters)),
       )
+    },
+    async federation(options) {
+      return decodeJson<FederationReport>(expectOk(await caller.send('GET', '/v1/operator/federation', options)))
     },
     async replicas(options) {
       return decodeJson<ReplicaComparison>(expectOk(await caller.send('GET', '/v1/operator/replicas', options)))

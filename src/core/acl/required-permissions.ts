@@ -210,6 +210,7 @@ export const METHOD_PERMISSIONS: Record<Method, RequiredPermissions> = {
   'Callers.NotSeen': ACL_READ,
   'Callers.Report': requires('node:write'),
   'Operator.Denials': requires('agent:read'),
+  'Operator.Federation': OPERATOR_READ,
   'Operator.Diagnose': requires('agent:read'),
   'Operator.DismissServer': OPERATOR_WRITE,
   'Operator.Top': OPERATOR_READ,

@@ -63,7 +63,6 @@ export function lanMember(self: MemberIdentity, build: string): Member {
   const tags = self.server ? serverTags(self, build) : clientTags(self, build)
   if (self.server && self.ports.serfWan > 0) tags.wan_join_port = String(self.ports.serfWan)
   if (self.server && self.deniesByDefault) tags[DENIES_TAG] = '1'
-  if (self.server && self.configuredPrimary) tags[PRIMARY_TAG] = self.configuredPrimary
   return {
     Name: self.nodeName,
     Addr: self.advertiseAddr,
@@ -118,6 +117,7 @@ function serverTags(self: MemberIdentity, build: string): Record<string, string>
   const { grpc = -1, grpcTls = -1 } = self.ports
   if (grpc > 0) tags.grpc_port = String(grpc)
   if (grpcTls > 0) tags.grpc_tls_port = String(grpcTls)
+  if (self.configuredPrimary) tags[PRIMARY_TAG] = self.configuredPrimary
   if (self.bootstrap) tags.bootstrap = '1'
   if (self.hasLeases) tags[LEASES_TAG] = '1'
   if (self.speaksTls) tags.use_tls = '1'

@@ -580,6 +580,7 @@ test('only these methods are implemented by handlers', () => {
     'Operator.Diagnose',
     'Operator.DismissServer',
     'Operator.EnrolledNodes',
+    'Operator.Federation',
     'Operator.JoinTokenCreate',
     'Operator.JoinTokenList',
     'Operator.JoinTokenRevoke',

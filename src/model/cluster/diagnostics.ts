@@ -12,9 +12,12 @@ import type { ToDatacenter } from '../query.ts'
 export interface TokenState {
   /** The key in `acl.tokens` that supplies it, `service` for a service's own token, or `anonymous` if none is set. */
   Source: string
-  /** `unresolved` means that no server could be asked. */
-  Status: 'valid' | 'not-found' | 'unresolved'
-  /** "" unless the token is valid. */
+  /**
+   * `unresolved` means that no server could be asked, or that only the primary datacenter knows it so far. `local` is
+   * for a replication token, which is of no use unless it is global.
+   */
+  Status: 'valid' | 'not-found' | 'unresolved' | 'local'
+  /** "" unless the token is valid or local. */
   AccessorID: string
   /** RFC 3339; "" if it does not expire. */
   ExpirationTime: string

@@ -166,6 +166,8 @@ export interface OperatorMethods extends FeatureGateMethods, ReplicaMethods {
   'Operator.Denials': { args: DenialsRequest; reply: AclDenials }
   'Operator.Top': { args: TopRequest; reply: TopReport }
   /** A Proconsul extension: the report of the server that is called. */
+  /** `Report` is a `FederationReport` as JSON. */
+  'Operator.Federation': { args: DCSpecificRequest; reply: DiagnoseReply }
   'Operator.Diagnose': { args: DiagnoseRequest; reply: DiagnoseReply }
   'Operator.RaftSkipEntry': { args: SkipEntryRequest; reply: SkipEntryResult }
   'Operator.RaftEntryStep': { args: EntryStepRequest; reply: EntryStatus }

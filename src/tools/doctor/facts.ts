@@ -1,11 +1,11 @@
 /** What `consul doctor` has observed. gather.ts and local.ts collect it, and the checks only judge it. */
 import type { AutopilotConfiguration, AutopilotState } from '../../api/endpoints/operator.ts'
 import type {
-  AclReplicationStatus,
   AgentMember,
   AgentReport,
   BackupStatus,
   CaRoots,
+  FederationReport,
   HealthCheck,
   HistoryEvent,
   HistoryStatus,
@@ -118,6 +118,11 @@ export interface Upstream {
   problem: 'denied' | 'absent' | undefined
 }
 
+export interface Federation extends FederationReport {
+  /** Set if the leader has not reported, so that only reachability and the replication of ACLs are known. */
+  isPartial?: true
+}
+
 /** A field is absent if it could not be read, or does not apply. */
 export interface Facts {
   nowMs: number
@@ -161,9 +166,7 @@ export interface Facts {
   backups?: BackupStatus[]
   history?: HistoryStatus
   peerings?: Peering[]
-  replication?: AclReplicationStatus
-  /** The other datacenters, each with the error of a request to it, or "". */
-  datacenters?: { name: string; error: string }[]
+  federation?: Federation
   policies?: { ID: string; Name: string; words: UnknownRuleWord[]; emptyNames?: EmptyNameRule[] }[]
   failing?: Failing
   autopilotSettings?: AutopilotConfiguration

@@ -20,6 +20,7 @@ import {
   readRegistered,
   readUpstreams,
 } from './gather-catalog.ts'
+import { readFederation, readWithoutToken } from './status/federation.ts'
 import { isDenial, isTimeout, Reads, readFailing } from './status/read.ts'
 
 /** The first contact, and then each of the two chains of reads, end within these times. */
@@ -28,7 +29,6 @@ const READS_MS: Millis = 6_000
 export const DIAGNOSTICS_MS: Millis = 8_500
 /** The rules of each policy take a request of their own. */
 const POLICIES_MAX = 500
-const DATACENTERS_MAX = 20
 
 type Contact = Pick<Facts, 'connectionError' | 'tokenError' | 'leader' | 'leaderError' | 'isLeaderLate' | 'peers'> & {
   self?: AgentSelf
@@ -79,7 +79,11 @@ export async function gatherFacts(
   clock: Clock,
 ): Promise<Partial<Facts>> {
   const { self, selfError, tokenError, leader, leaderError } = contact
-  if (tokenError !== undefined) return {}
+  if (tokenError !== undefined) {
+    // A broken federation may be why the token cannot be checked.
+    const reading = leader ? readWithoutToken(consul, undefined, { signal: clock.timeout(READS_MS) }) : undefined
+    return { federation: await reading?.catch(() => undefined) }
+  }
   if (self === undefined) reads.failed("the agent's settings, tokens, ports and resources", selfError, 'agent:read')
   const options = { signal: clock.timeout(READS_MS), stale: true }
   const { agent, operator } = consul
@@ -181,14 +185,12 @@ async function examineAgents(
 }
 
 async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads: Reads, options: RequestOptions) {
-  const { operator, acl } = consul
-  const { Datacenter, PrimaryDatacenter } = self?.Config ?? {}
-  const isSecondary = Boolean(PrimaryDatacenter) && PrimaryDatacenter !== Datacenter
+  const { operator } = consul
   const hasAcls = self?.DebugConfig.ACLsEnabled !== false
   const isEncrypted = self?.Stats.serf_lan?.encrypted !== 'false'
   const result = <T>({ value }: { value: T }) => value
   const autopilotSettings = reads.attempt("autopilot's settings", 'operator:read', operator.autopilot(options))
-  const [autopilot, replicas, backups, keyring, roots, peerings, replication, datacenters, policies, failing, history] =
+  const [autopilot, replicas, backups, keyring, roots, peerings, federation, policies, failing, history] =
     await Promise.all([
       reads.attempt("the servers' health", 'operator:read', operator.autopilotState(options)),
       reads.attempt('the comparison of replicas', 'operator:read', operator.replicas(options)),
@@ -198,8 +200,7 @@ async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads
         : undefined,
       reads.attempt("the mesh's CA", '', consul.connect.roots(options).then(result)),
       reads.attempt('peerings', 'peering:read', consul.peering.list(options)),
-      hasAcls && isSecondary ? reads.attempt('ACL replication', '', acl.replication(options)) : undefined,
-      reads.attempt('other datacenters', '', contactDatacenters(consul, Datacenter, options)),
+      readFederation(consul, reads, { isLocal: true, own: self?.Config }, { signal: options.signal }),
       hasAcls ? reads.attempt('policies', 'acl:read', readPolicies(consul, reads, options)) : undefined,
       readFailing(consul, reads, options),
       reads.attempt('notifications', 'operator:read', consul.history.status(options)),
@@ -212,27 +213,11 @@ async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads
     keyring,
     roots,
     peerings,
-    replication,
-    datacenters,
+    federation,
     policies,
     failing,
     history,
   }
-}
-
-async function contactDatacenters(consul: Consul, own: string | undefined, options: RequestOptions) {
-  // The nearest comes first, which is the agent's own.
-  const names = await consul.catalog.datacenters(options)
-  const others = names.filter((name) => name !== (own ?? names[0])).slice(0, DATACENTERS_MAX)
-  return Promise.all(
-    others.map(async (datacenter) => ({
-      name: datacenter,
-      error: await consul.status.leader({ ...options, datacenter }).then(
-        (leader) => (leader === '' ? 'it has no leader' : ''),
-        (error: unknown) => (options.signal?.aborted ? `no response within ${READS_MS / 1000}s` : reasonOf(error)),
-      ),
-    })),
-  )
 }
 
 /** One at a time, so that they take no more than one connection. */

@@ -372,6 +372,7 @@ export const METHOD_CODECS: { [M in Exclude<Method, GrpcOnlyMethod>]: MethodCode
   'Operator.AutopilotSetConfiguration': { args: autopilotSetConfigRequest, reply: bool },
   'Internal.KeyringOperation': { args: keyringRequest, reply: keyringResponses },
   'Operator.ServerHealth': { args: dcSpecific, reply: operatorHealthReply },
+  'Operator.Federation': { args: dcSpecific, reply: diagnoseReply },
   'Operator.Diagnose': { args: diagnoseRequest, reply: diagnoseReply },
   'Operator.Denials': { args: denialsRequest, reply: aclDenials },
   'Operator.Top': { args: topRequest, reply: topReport },

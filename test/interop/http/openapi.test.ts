@@ -204,6 +204,7 @@ const NOT_COVERED = [
   'DELETE /v1/operator/enrollment/node/{node}',
   'PUT /v1/operator/enrollment/rotate',
   'PUT /v1/operator/enrollment/confirm',
+  'GET /v1/operator/federation',
   ...['GET /v1/operator/replicas', 'PUT /v1/operator/replicas/compare', 'PUT /v1/operator/replicas/rebuild'],
   ...['GET /v1/operator/features', 'GET /v1/operator/feature/{gate}', 'PUT /v1/operator/feature/{gate}'],
   ...['GET /v1/imported-services', 'GET /v1/internal/rpc/methods'],

@@ -58,6 +58,7 @@ export const NOT_COVERED: Record<string, string> = {
   'DELETE /v1/operator/enrollment/node/': "is Proconsul's own",
   'PUT /v1/operator/enrollment/rotate': "is Proconsul's own",
   'PUT /v1/operator/enrollment/confirm': "is Proconsul's own",
+  'GET /v1/operator/federation': "is Proconsul's own",
   'GET /v1/operator/replicas': "is Proconsul's own",
   'PUT /v1/operator/replicas/compare': "is Proconsul's own",
   'PUT /v1/operator/replicas/rebuild': "is Proconsul's own",

@@ -48,3 +48,12 @@ export function clientOf(send: Send): Consul {
       }),
   })
 }
+
+/** The client's timeouts run on the real clock. */
+export function withoutTimeouts<T extends object>(client: T): T {
+  const stripped = (arg: unknown) => (arg instanceof Object && 'timeoutMs' in arg ? { ...arg, timeoutMs: 0 } : arg)
+  return new Proxy(client, {
+    get: (target, key) => withoutTimeouts(Reflect.get(target, key) as object),
+    apply: (target, _, args) => Reflect.apply(target as () => unknown, undefined, args.map(stripped)),
+  })
+}

@@ -308,6 +308,7 @@ export const RPC_REQUESTS: { [M in Method]: (inputs: Inputs) => Args<M> } = {
   'Operator.RotationStatus': () => ({ Trust: '' }),
   'Operator.Rotate': () => ({ Kind: 'gossip', After: 0, Force: false }),
   'Operator.Replicas': none,
+  'Operator.Federation': none,
   'Operator.CompareReplicas': none,
   'Operator.RebuildReplica': () => ({ Server: 'none', From: '' }),
   'Operator.ReplicaStep': () => ({ Step: 'digest', Index: 1, Secret: '' }),

@@ -112,6 +112,29 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
     assert.deepEqual(errors, [])
   })
 
+  test('names a datacenter that is lost, until its server is removed', async (t) => {
+    const all = secured()
+    t.after(() => all.stop())
+    const settings = { primary_datacenter: 'dc1', ui_config: { enabled: true } }
+    const options = { kind: 'ours', server: true, settings, acl: { enabled: false } } as const
+    const first = await all.start({ ...options, name: 'a' })
+    const second = await all.start({ ...options, name: 'b', datacenter: 'dc2', wan: [first] })
+    await all.until('dc2 responds', async () => (await first.request('GET', '/v1/catalog/nodes?dc=dc2')).status === 200)
+    const page = await open(`http://127.0.0.1:${first.ports.http}/ui/dc1/overview`)
+    t.after(() => page.context().close())
+    page.setDefaultTimeout(WAIT_MS)
+    await page.getByText('1 of 1 servers healthy').waitFor()
+    await second.agent.kill('SIGKILL')
+    await page.getByText('Federation is broken').waitFor()
+    await page.getByText('The datacenter dc2 does not respond').waitFor()
+    await checkAccessible(page)
+    await all.until('the notice is gone', async () => {
+      await first.request('PUT', '/v1/agent/force-leave/b.dc2?wan')
+      return (await page.getByText('The datacenter dc2').count()) === 0
+    })
+    assert.deepEqual(errors, [])
+  })
+
   test('describes a dev server without alarm, then its peer, whose imports have pages', async (t) => {
     const west = await startAgentProcess(['-dev', '-node=x'])
     t.after(() => west.kill())

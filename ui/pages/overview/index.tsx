@@ -15,6 +15,7 @@ import { availabilityOrStarting } from '../catalog/starting.ts'
 import { BackupsCard, CertificatesCard, PeeringsCard } from './cards.tsx'
 import { Changes } from './changes.tsx'
 import { FAILING_QUERY, Failing } from './failing.tsx'
+import { type Federation, FederationNotices, useFederation } from './federation.tsx'
 import { Maintenance } from './maintenance.tsx'
 import { MissingServers } from './missing-servers.tsx'
 import {
@@ -39,6 +40,7 @@ interface Parts {
   peerings: Peerings
   backups: Backups
   replicas: Replicas
+  federation: Federation
 }
 
 export function Overview({ route: { datacenter } }: { route: Route }) {
@@ -50,6 +52,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
     peerings: usePeerings(datacenter),
     backups: useBackups(datacenter),
     replicas: useReplicas(datacenter),
+    federation: useFederation(datacenter),
   }
   return (
     <>
@@ -57,6 +60,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
       <Headline parts={parts} />
       <MissingServers datacenter={datacenter} quorum={parts.quorum} />
       <ReplicaNotices datacenter={datacenter} replicas={parts.replicas} />
+      <FederationNotices federation={parts.federation} />
       {parts.checks.failures.checks.length > 0 && <PausedNotice datacenter={datacenter} />}
       <Figures datacenter={datacenter} parts={parts} />
       <div class="columns-aside">
@@ -78,7 +82,7 @@ export function Overview({ route: { datacenter } }: { route: Route }) {
 
 const toneOf = (verdict: Verdict) => (verdict === 'critical' || verdict === 'warning' ? verdict : undefined)
 
-function problemsOf({ checks, quorum, certificates, peerings, backups, replicas }: Parts): string[] {
+function problemsOf({ checks, quorum, certificates, peerings, backups, replicas, federation }: Parts): string[] {
   const texts = useTexts.current()
   const unreachable = checks.nodes.filter((each) => conditionOf(each) === 'unreachable').length
   const down = checks.services.filter(({ service }) => availabilityOrStarting(service) === 'down').length
@@ -89,6 +93,7 @@ function problemsOf({ checks, quorum, certificates, peerings, backups, replicas 
     quorum.verdict === 'critical' && texts.quorum[quorum.state!],
     counted(quorum.autopilot.value?.Missing?.length ?? 0, texts.serversMissing),
     replicas.problem,
+    federation.problem,
     counted(unreachable, texts.nodesUnreachable),
     counted(checks.nodes.length - unreachable, texts.nodesFailing),
     counted(

@@ -30,6 +30,7 @@ export type OperatorHandlers = Pick<
     | 'Operator.Top'
     | 'Operator.Denials'
     | 'Operator.Diagnose'
+    | 'Operator.Federation'
     | keyof SkipEntryHandlers
     | keyof ReplicaMethods
     | keyof EnrollmentMethods

@@ -63,6 +63,7 @@ export interface CaManagerDeps {
   /** For the `VAULT_*` and `AWS_*` variables. Defaults to `process.env`. */
   env?: Environment
   propose(command: Command): Promise<{ result: Result }>
+  progress?: { succeeded(data: 'mesh CA'): void; failed(data: 'mesh CA', error: unknown): void }
   log: Log
 }
 
@@ -105,7 +106,7 @@ export class CaManager {
   }
 
   start(): void {
-    const { config, host, caller, log } = this.#deps
+    const { config, host, caller, progress, log } = this.#deps
     if (!config.connect.enabled) return
     const startedTerm = {}
     this.#term = startedTerm
@@ -117,9 +118,10 @@ export class CaManager {
         caller.call('ConnectCA.Roots', { ...blocking, Datacenter: config.primaryDatacenter }, { signal }),
       onReply: async ({ Roots, ActiveRootID }) => {
         const root = Roots?.find(({ ID }) => ID === ActiveRootID)
-        if (root === undefined) return
+        if (root === undefined) return progress?.succeeded('mesh CA')
         try {
           await this.#serialize(() => this.#syncFromPrimary(startedTerm, root))
+          progress?.succeeded('mesh CA')
         } catch (error) {
           await reportLostRoot({ ...this.#deps, rows: this.#rows }, this.#provider, Roots ?? []).catch(
             ignoreError('the provider may be what has failed, and its error is the one to report'),
@@ -127,11 +129,18 @@ export class CaManager {
           throw error
         }
       },
-      onError: (error) =>
+      onError(error) {
+        progress?.failed('mesh CA', error)
         log.warn('failed to get an intermediate certificate from the primary datacenter, will retry', {
           error: messageOf(error),
-        }),
+        })
+      },
     })
+  }
+
+  /** Ends the backoff after the primary has refused to sign, for when the replication token has changed. */
+  retryPrimary(): void {
+    this.#rootsWatch?.readNow()
   }
 
   stop(): void {

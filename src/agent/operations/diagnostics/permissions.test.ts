@@ -5,6 +5,7 @@ import { rule, tokenWith } from '../../../../test/support/authorizers.ts'
 import { silentLog } from '../../../base/logging/log.ts'
 import { allowAll } from '../../../core/acl/authorizer.ts'
 import { WITHHELD } from '../../../model/acl/denials.ts'
+import { decideAccess } from '../../acl/handlers.ts'
 import { staticToken } from '../../acl/resolved-token.ts'
 import { type ConfigurationDeps, configurationComparer } from './configuration.ts'
 import { recentDenials } from './denials.ts'
@@ -19,11 +20,21 @@ const services = () => ['web', 'db'].map((ID) => ({ service: { ID, Service: ID }
 /** A secondary's server, each of whose tokens has these rules. */
 function examine(rules: string, viewer = allowAll) {
   const deps = {
-    config: { acl: { enabled: true }, nodeName: 'n1', server: true, datacenter: 'dc2', primaryDatacenter: 'dc1' },
+    config: {
+      acl: { enabled: true, tokenReplication: true },
+      connect: { enabled: true },
+      nodeName: 'n1',
+      server: true,
+      datacenter: 'dc2',
+      primaryDatacenter: 'dc1',
+    },
     host,
     tokens: { get: () => 'secret' },
     resolveToken: () => staticToken(tokenWith(rules)),
-    caller: { call: async () => ({}) },
+    caller: {
+      call: async (method: string, { Requests = [] }) =>
+        method === 'ACL.Authorize' ? decideAccess(tokenWith(rules), Requests) : { Token: { ExpirationTime: null } },
+    },
     services,
   }
   return examineTokens(deps as unknown as TokensDeps, viewer)

@@ -1,9 +1,7 @@
 /** Finds out whether an agent's own tokens, and those of its services, exist and allow what they are used for. */
-import type { Millis } from '../../../base/text/units.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
 import type { Host } from '../../../host/host.ts'
 import type { AgentReport, DeniedService, TokenState } from '../../../model/cluster/diagnostics.ts'
-import { ConsulError } from '../../../model/errors.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import type { LocalService } from '../../../serve/backend.ts'
 import { expiryOf, isDownPolicy, type ResolveToken } from '../../acl/resolved-token.ts'
@@ -11,9 +9,8 @@ import type { AgentTokens } from '../../acl/tokens.ts'
 import type { TokenKind } from '../../config/blocks/acl.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { within } from './probes.ts'
+import { examineReplicationToken, expirationText, isNotFound, LOOKUP_MS, readTokenIn } from './replication-token.ts'
 
-/** For the lookup of a token, and again for a read with it. */
-const LOOKUP_MS: Millis = 2_000
 /** The services of one agent that are examined, and those that are reported. */
 const SERVICES_MAX = 1_000
 const DENIED_SERVICES_MAX = 20
@@ -27,6 +24,12 @@ export interface TokensDeps {
   services(): LocalService[]
 }
 
+/** One examination. */
+interface Examining extends TokensDeps {
+  /** Whether the primary datacenter has a token that this one lacks. */
+  isInPrimary(secret: string): Promise<boolean>
+}
+
 type TokenFacts = Pick<AgentReport, 'Tokens' | 'IsDefaultTokenPrivileged' | 'DeniedServices'>
 /** @returns the permissions that are missing */
 type Needs = (can: Authorizer, secret: string) => string[] | Promise<string[]>
@@ -34,18 +37,15 @@ type Needs = (can: Authorizer, secret: string) => string[] | Promise<string[]>
 export const NO_TOKENS: TokenFacts = { Tokens: {}, IsDefaultTokenPrivileged: false, DeniedServices: [] }
 
 /** @param viewer only the services that it may read are reported */
-export async function examineTokens(deps: TokensDeps, viewer: Authorizer): Promise<TokenFacts> {
+export async function examineTokens(given: TokensDeps, viewer: Authorizer): Promise<TokenFacts> {
+  const deps = { ...given, isInPrimary: primaryLookup(given) }
   const { acl, nodeName, server, datacenter, primaryDatacenter } = deps.config
   if (!acl.enabled) return NO_TOKENS
   const replicates = server && datacenter !== primaryDatacenter
-  const needsOfReplication: Needs = (can) => [
-    ...unless(can.allowed('acl', 'write', ''), 'acl:write'),
-    ...unless(can.allowed('operator', 'write', ''), 'operator:write'),
-  ]
   const [agent, dns, replication, byDefault, DeniedServices] = await Promise.all([
     stateOf(deps, ['agent', 'default'], (can) => unless(can.allowed('node', 'write', nodeName), 'node:write')),
     stateOf(deps, ['dns', 'default'], (can, secret) => missingForDns(deps, can, secret)),
-    replicates ? stateOf(deps, ['replication'], needsOfReplication) : undefined,
+    replicates ? examineReplicationToken(deps) : undefined,
     stateOf(deps, ['default'], (can) => unless(can.allowed('acl', 'write', ''), 'acl:write')),
     deniedServices(deps, viewer),
   ])
@@ -54,6 +54,18 @@ export async function examineTokens(deps: TokensDeps, viewer: Authorizer): Promi
     IsDefaultTokenPrivileged: byDefault.Status === 'valid' && byDefault.Lacks.length === 0,
     DeniedServices,
   }
+}
+
+/** Asks once for each secret. A client agent need not know its primary, so the leader is asked for that. */
+function primaryLookup({ config, host, caller }: TokensDeps): Examining['isInPrimary'] {
+  const asked = new Map<string, Promise<boolean>>()
+  let status: Promise<{ SourceDatacenter: string }> | undefined
+  async function ask(secret: string): Promise<boolean> {
+    status ??= caller.call('ACL.ReplicationStatus', { Datacenter: config.datacenter })
+    const { SourceDatacenter: primary } = await status
+    return primary !== '' && (await readTokenIn(caller, primary, secret))?.Local === false
+  }
+  return (secret) => asked.getOrInsertComputed(secret, () => within(host, ask(secret), LOOKUP_MS).catch(() => false))
 }
 
 const unless = (isAllowed: boolean, permission: string): string[] => (isAllowed ? [] : [permission])
@@ -73,7 +85,7 @@ async function missingForDns({ config, host, caller }: TokensDeps, can: Authoriz
   return [...unless(seesServices, 'service:read'), ...unless(seesNodes, 'node:read')]
 }
 
-async function deniedServices(deps: TokensDeps, viewer: Authorizer): Promise<DeniedService[]> {
+async function deniedServices(deps: Examining, viewer: Authorizer): Promise<DeniedService[]> {
   const visible = deps.services().filter(({ service }) => viewer.allowed('service', 'read', service.Service))
   const all = await Promise.all(
     visible.slice(0, SERVICES_MAX).map(async ({ service: { ID, Service }, token, configured }) => {
@@ -86,7 +98,7 @@ async function deniedServices(deps: TokensDeps, viewer: Authorizer): Promise<Den
 }
 
 /** @param kinds the agent's tokens in order of precedence. @param own a service's own token, which goes before them */
-async function stateOf(deps: TokensDeps, kinds: readonly TokenKind[], needs: Needs, own = ''): Promise<TokenState> {
+async function stateOf(deps: Examining, kinds: readonly TokenKind[], needs: Needs, own = ''): Promise<TokenState> {
   const { host, tokens, resolveToken } = deps
   const kind = kinds.find((each) => tokens.get(each) !== '')
   const secret = own || (kind === undefined ? '' : tokens.get(kind))
@@ -105,11 +117,12 @@ async function stateOf(deps: TokensDeps, kinds: readonly TokenKind[], needs: Nee
       ...unknown,
       Status: 'valid',
       AccessorID: authorizer.accessor ?? '',
-      ExpirationTime: Number.isFinite(expires) ? new Date(expires).toISOString() : '',
+      ExpirationTime: expirationText(expires),
       Lacks: await needs(authorizer, secret),
     }
   } catch (error) {
-    const isNotFound = error instanceof ConsulError && error.code === 'acl-not-found'
-    return { ...unknown, Status: isNotFound ? 'not-found' : 'unresolved' }
+    // A token that has not been replicated is not at fault.
+    const isUnknown = isNotFound(error) && !(await deps.isInPrimary(secret))
+    return { ...unknown, Status: isUnknown ? 'not-found' : 'unresolved' }
   }
 }

@@ -41,7 +41,7 @@ export interface Kind<Row extends Replicated = Replicated> {
   progress: { status: number; index: number }
   /** Singular and plural, for messages. */
   noun: string
-  plural: string
+  plural: 'policies' | 'roles' | 'tokens'
   index: 'ReplicatedIndex' | 'ReplicatedRoleIndex' | 'ReplicatedTokenIndex'
   list(options: QueryOptions, signal: CancelSignal): Promise<{ Index: number; rows: Listed[] }>
   listLocal(txn: ReadTxn): Iterable<Listed>

@@ -24,6 +24,7 @@ import type { Replica } from '../../raft/replica.ts'
 import type { StateCopies } from '../../raft/state-copies.ts'
 import { aclKinds, type Kind, type Listed, type Replicated } from './acl-kinds.ts'
 import type { Duty } from './leadership.ts'
+import type { ReplicationProgress } from './replication-progress.ts'
 
 /** Maximum number of rows per command. */
 const BATCH = 256
@@ -49,6 +50,7 @@ export interface AclReplicationDeps {
   replica: Pick<Replica, 'propose'>
   tokens: AgentTokens
   copies: Pick<StateCopies, 'beforeReplication'>
+  progress?: ReplicationProgress
   log: Log
 }
 
@@ -57,7 +59,7 @@ export interface AclReplicationDuty extends Duty {
 }
 
 export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty {
-  const { config, host, tokens, log } = deps
+  const { config, host, tokens, progress, log } = deps
   const { acl, datacenter, primaryDatacenter: Datacenter } = config
   const enabled = acl.enabled && datacenter !== Datacenter
   const { policies, roles, globalTokens } = aclKinds(deps, enabled)
@@ -98,6 +100,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
 
   /** @param kinds all replicated kinds. Rows link only to those of earlier ones. */
   function watch(kind: Kind, kinds: readonly Kind[]): Watch {
+    const data = `ACL ${kind.plural}` as const
     const dependents = kinds.slice(kinds.indexOf(kind) + 1)
     const others = kinds.filter((other) => other !== kind)
     const early = new WaitingRows(UPDATE_OVERDUE_MS)
@@ -108,6 +111,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
     let isContinuous = false
     function report(text: string): void {
       kind.progress.status = 0
+      progress?.failed(data, text)
       log.warn('ACL replication error (will retry if still leader)', { type: kind.plural, error: text })
       status = { ...status, LastError: now(), LastErrorMessage: text }
     }
@@ -122,6 +126,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
         })
       },
       async onReply({ Index, rows }, isRestored, signal) {
+        progress?.began(data)
         if (!isContinuous || isRestored) await saveReplaced(deps, kind, rows)
         isContinuous = true
         const mayDelete = () => hasReplicated(dependents, Index, Index < status[kind.index], signal)
@@ -143,6 +148,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
         if (isWaiting()) return
         status = { ...status, [kind.index]: Index, LastSuccess: now() }
         Object.assign(kind.progress, { status: 1, index: Index })
+        progress?.succeeded(data)
       },
       onError: (error) => report(messageOf(error)),
     })

@@ -21,6 +21,7 @@ import type { Caller } from '../../../model/rpc.ts'
 import { timeOf } from '../../../model/time.ts'
 import { type Watch, watchQuery } from '../../dispatch/live/watch.ts'
 import type { Duty } from './leadership.ts'
+import type { ReplicationProgress } from './replication-progress.ts'
 
 /** Interval of pruning stale datacenters. */
 const PRUNE_MS: Millis = 3_600_000
@@ -35,6 +36,7 @@ export interface FederationDeps {
   token(): string
   /** The agent's internal token, which can read everything locally. */
   internalToken: string
+  progress?: ReplicationProgress
   log: Log
 }
 
@@ -81,7 +83,9 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
   async function publishNow(): Promise<void> {
     if (gateways === undefined) return
     const published = store.read((txn) => federationState(txn, datacenter)).State
-    if (published !== null && sameGateways(published.MeshGateways ?? [], gateways)) return
+    const isPublished = published !== null && sameGateways(published.MeshGateways ?? [], gateways)
+    if (isPublished || gateways.length === 0) deps.progress?.succeeded('mesh gateways')
+    if (isPublished) return
     const now = { gateways, index: published?.ModifyIndex ?? 0 }
     if (sent?.gateways === gateways && sent.index === now.index) return
     if (host.now() < nextAt) {
@@ -103,6 +107,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
     else await caller.call('FederationState.Apply', { ...request, Token: token() })
     sent = now
     lastError = ''
+    deps.progress?.succeeded('mesh gateways')
     log.debug('federation state anti-entropy synced')
   }
 
@@ -110,6 +115,7 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
   let lastError = ''
   function onPublishError(error: unknown): void {
     if (isShuttingDown(error)) return
+    if (!isPrimary && gateways?.length) deps.progress?.failed('mesh gateways', error)
     const message = messageOf(error)
     const logAt = message === lastError ? log.debug : log.warn
     logAt('failed to publish the mesh gateways of this datacenter, will retry', { error: message })
@@ -157,9 +163,11 @@ export function federationDuty(deps: FederationDeps): FederationDuty {
       async onReply({ Index, States }) {
         await write(store.read((txn) => federationReplication(federationStates(txn).States, States ?? [], datacenter)))
         Object.assign(progress, { status: 1, index: Index })
+        deps.progress?.succeeded('federation states')
       },
       onError(error) {
         progress.status = 0
+        deps.progress?.failed('federation states', error)
         log.warn('replication of federation states failed (will retry if still leader)', { error: messageOf(error) })
       },
     })

@@ -44,6 +44,7 @@ import { primaryCaller } from './primary-caller.ts'
 import { reconcileDuty } from './reconcile.ts'
 import type { ConfigReplicationDuty } from './replication.ts'
 import { replicationDuty } from './replication.ts'
+import { ReplicationProgress } from './replication-progress.ts'
 import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
 import { makeUpgrade } from './upgrade.ts'
 
@@ -75,6 +76,7 @@ interface LeadingServer {
 
 export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
   healthSummary: Autopilot['summary']
+  replicationFailures: ReplicationProgress['failures']
   /** Creates the server management token, if there is none yet and this node is a server. */
   requireServerToken(node: string): void
 }
@@ -118,7 +120,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
       log,
     }),
   )
-  const { replication, federation, aclReplication } = openReplication(agent, components, caller)
+  const { replication, federation, aclReplication, progress } = openReplication(agent, components, caller)
   const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
   const aclInit = new AclInitDuty({
     config,
@@ -135,7 +137,10 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
   const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
   const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
   const virtualIps = adopt(unusedVirtualIpsDuty({ host, store, propose, log: log.named('connect') }))
-  const ca = adopt(new CaManager({ config, host, store, caller, tokens, signer, propose, log: log.named('connect') }))
+  const ca = adopt(
+    new CaManager({ config, host, store, caller, tokens, signer, propose, progress, log: log.named('connect') }),
+  )
+  tokens.onChange((kind) => kind === 'replication' && ca.retryPrimary())
   const apiGateways = adopt(
     apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
   )
@@ -176,7 +181,17 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
     identity.recheck()
   })
 
-  const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
+  const duties: Duty[] = [
+    timers,
+    catalog,
+    autopilot,
+    progress,
+    replication,
+    federation,
+    aclInit,
+    aclReplication,
+    expired,
+  ]
   duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains, identity)
   const leadership = takeLeadership({
     config,
@@ -195,6 +210,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
   reloads.onReload((fresh) => leadership.setBootstrapEntries(fresh.bootstrapEntries))
   return {
     aclReplication: () => aclReplication.status(),
+    replicationFailures: () => progress.failures(),
     requireServerToken(node) {
       if (members().some(({ name }) => name === node)) aclInit.requireServerToken()
     },
@@ -218,17 +234,39 @@ function openReplication(agent: LeaderDeps, components: LeadingServer, caller: P
   const token = () => tokens.get('replication')
   const olderServer = () => findOlderServer(pools.lanServers())
   const { copies } = raft
-  const replication = replicationDuty({ config, host, store, caller, propose, token, olderServer, copies, log })
-  const federation = federationDuty({ config, host, store, caller, propose, token, internalToken, log })
+  const progress = new ReplicationProgress(host)
+  const replication = replicationDuty({
+    config,
+    host,
+    store,
+    caller,
+    progress,
+    propose,
+    token,
+    olderServer,
+    copies,
+    log,
+  })
+  const federation = federationDuty({ config, host, store, caller, progress, propose, token, internalToken, log })
   const aclLog = host.log.named('server').named('acl')
-  const aclReplication = aclReplicationDuty({ config, host, store, caller, replica, tokens, copies, log: aclLog })
+  const aclReplication = aclReplicationDuty({
+    config,
+    host,
+    store,
+    caller,
+    progress,
+    replica,
+    tokens,
+    copies,
+    log: aclLog,
+  })
   for (const duty of [replication, federation, aclReplication]) disposables.adopt(duty, stop)
   tokens.onChange((kind) => {
     if (kind !== 'replication') return
     replication.restart()
     federation.restart()
   })
-  return { replication, federation, aclReplication }
+  return { replication, federation, aclReplication, progress }
 }
 
 /** The duty that upgrades the state of older versions, once no server and no primary datacenter needs its old form. */

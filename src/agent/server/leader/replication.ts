@@ -19,13 +19,14 @@ import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
 import type { Command, Result } from '../../../model/command.ts'
 import { CONFIG_KINDS, type ConfigEntry, FIRST_KINDS } from '../../../model/config-entries/config-entry.ts'
-import { ConsulError } from '../../../model/errors.ts'
+import { ConsulError, kindOf } from '../../../model/errors.ts'
 import type { QueryOptions } from '../../../model/query.ts'
 import type { Caller, CancelSignal, Reply } from '../../../model/rpc.ts'
 import { type Watch, watchQuery } from '../../dispatch/live/watch.ts'
 import { resultOrMemoryFull } from '../../raft/growth.ts'
 import type { StateCopies } from '../../raft/state-copies.ts'
 import type { Duty } from './leadership.ts'
+import type { ReplicationProgress } from './replication-progress.ts'
 
 export interface ReplicationDeps {
   config: { datacenter: string; primaryDatacenter: string }
@@ -41,6 +42,7 @@ export interface ReplicationDeps {
    */
   olderServer(): string | undefined
   copies: Pick<StateCopies, 'beforeReplication'>
+  progress?: ReplicationProgress
   log: Log
 }
 
@@ -68,7 +70,7 @@ export interface ConfigReplicationDuty extends ReplicationDuty {
 
 /** Does nothing in the primary datacenter. */
 export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
-  const { config, host, store, caller, propose, token, olderServer, copies, log } = deps
+  const { config, host, store, caller, propose, token, olderServer, copies, progress, log } = deps
   const { datacenter, primaryDatacenter: Datacenter } = config
   let watches: Watch[] = []
   const entries = { status: 0, index: 0 }
@@ -174,8 +176,17 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
         throw error
       })
 
-  const failed = (what: string) => (error: unknown) =>
+  const failed = (what: Data) => (error: unknown) => {
+    // A primary without a mesh has no intentions to copy.
+    if (kindOf(error) === 'mesh-disabled') progress?.succeeded(what)
+    else progress?.failed(what, error)
     log.warn(`replication of ${what} failed (will retry if still leader)`, { error: messageOf(error) })
+  }
+
+  function finished(what: Data, partial: boolean | undefined): void {
+    if (partial) progress?.incomplete(what, `the replication token cannot read all ${what}`)
+    else progress?.succeeded(what)
+  }
 
   const duty: ConfigReplicationDuty = {
     start() {
@@ -184,7 +195,9 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
         watchQuery(host, POLICIES.replication, {
           read: readEntries,
           async onReply(reply) {
+            progress?.began('config entries')
             await writeEntries(reply)
+            finished('config entries', reply.ResultsFilteredByACLs)
             entries.status = 1
             entries.index = reply.Index
             // Entries that were filtered or skipped may need replicating later, so do not advance `since` in that case.
@@ -206,6 +219,7 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
             await write('intentions', ResultsFilteredByACLs === true, (txn) =>
               intentionReplication(intentions(txn, true).Intentions, Intentions ?? [], datacenter),
             )
+            finished('intentions', ResultsFilteredByACLs)
             allInEntries = (Intentions ?? []).length === 0 && ResultsFilteredByACLs !== true
             if (allInEntries) onAllInEntries()
           },

@@ -29,6 +29,7 @@ export const operatorMethods = {
   },
   'Operator.ServerHealth': { kind: 'handler' },
   'Operator.AutopilotState': { kind: 'handler' },
+  'Operator.Federation': { kind: 'handler' },
   'Operator.Diagnose': { kind: 'handler' },
   'Operator.DismissServer': { kind: 'handler' },
   'Callers.Confirm': { kind: 'handler' },

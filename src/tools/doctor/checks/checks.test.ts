@@ -306,10 +306,18 @@ test('a server on a copy of the files of cluster init', () => {
 
 test('an intention that names no service is advice, of its own if a similar service lacks it', () => {
   const failing = { ...attribute([], true, []), isComplete: true, isWhole: true }
+  const federation = {
+    Datacenter: 'dc1',
+    Primary: 'dc1',
+    IsStandalone: true,
+    Dissenters: [],
+    Datacenters: [],
+    Failures: [],
+  }
   const services = ['consul', 'billing', 'gateway', 'api-v1', 'db-sidecar-proxy']
   const severities = (texts: string[], others: Partial<Facts> = {}) => {
     const pairs = texts.map((text) => ({ source: text.split(' ')[0]!, destination: text.split(' ')[1]! }))
-    return findings({ failing, datacenters: [], intentions: { pairs, services }, ...others })
+    return findings({ failing, federation, intentions: { pairs, services }, ...others })
       .filter(({ Check }) => Check === 'intention')
       .map(({ Severity }) => Severity)
   }
@@ -317,7 +325,7 @@ test('an intention that names no service is advice, of its own if a similar serv
   assert.deepEqual(severities(['gateway api-v2', 'reports billing', 'consul-esm db']), ['info'])
   assert.deepEqual(severities(['gateway-internal billing', 'gateway billing']), ['info'])
   assert.deepEqual(severities(['gateway billing', '* db']), [])
-  assert.deepEqual(severities(['gateway biling'], { datacenters: [{ name: 'dc2', error: '' }] }), [])
+  assert.deepEqual(severities(['gateway biling'], { federation: { ...federation, Datacenter: 'dc2' } }), [])
   assert.deepEqual(severities(['gateway biling'], { failing: { ...failing, isComplete: false } }), [])
 })
 

@@ -1,9 +1,9 @@
-/** Checks of the datacenter: gossip keys, backups, federation, peerings, nodes and services. */
+/** Checks of the datacenter: gossip keys, backups, peerings, nodes and services. */
 
 import { severityOfBackup, severityOfPeering } from '../../../api/overview/assess.ts'
 import { isNewer, type TrustVersion, versionOf } from '../../../core/enrollment/versions.ts'
 import { drainCheckId, drainIdOf } from '../../../model/catalog/drain-check.ts'
-import { type Check, type Facts, hasFailed, isAlive, isServer, PRIMARY, REPLICATION } from '../facts.ts'
+import { type Check, type Facts, hasFailed, isAlive, isServer } from '../facts.ts'
 import { oneLine, shell } from '../finding.ts'
 import { BACKUP, listOf, relativeTime } from '../wording.ts'
 
@@ -122,61 +122,6 @@ export const backups: Check = function* ({ backups, nowMs, agents: [own] }) {
           ? 'Repair the destination, or its permissions. The next attempt follows by itself.'
           : `Check that ${Writer} runs.`,
     }
-  }
-}
-
-export const federation: Check = function* ({ datacenters, wanMembers = [], agents }, explained) {
-  const base = { Check: 'federation', Manual: 'guides/datacenters.md#join-a-second-datacenter' }
-  const Remedy =
-    'Check that its servers run, that retry_join_wan names them, and that TCP port 8300 and TCP and UDP port 8302 are open between all servers.'
-  const isExplained = (datacenter: string) => [...explained].some((name) => name.endsWith(`.${datacenter}`))
-  const { Datacenter, PrimaryDatacenter } = agents[0]?.Config ?? {}
-  const wanJoin = agents.flatMap(
-    ({ report }) => report?.Log.find(({ Message }) => /\(WAN\) couldn't join/.test(Message)) ?? [],
-  )
-  const lacksPrimary =
-    !explained.has(PRIMARY) &&
-    PrimaryDatacenter &&
-    PrimaryDatacenter !== Datacenter &&
-    datacenters?.every(({ name }) => name !== PrimaryDatacenter)
-  const hasNotJoined = datacenters?.length === 0 && wanJoin.length > 0
-  if (lacksPrimary || hasNotJoined) {
-    const Summary = `The servers have not joined ${lacksPrimary ? `the primary datacenter ${PrimaryDatacenter}` : 'the datacenters in retry_join_wan'}.`
-    const Evidence = wanJoin.slice(0, 1).map(({ Fields }) => oneLine(Fields.error ?? ''))
-    yield { ...base, Severity: 'critical', Summary, Evidence, Remedy, explains: [REPLICATION] }
-  }
-  for (const { name, error } of datacenters ?? []) {
-    if (error === '' || isExplained(name)) continue
-    const failed = wanMembers.filter((member) => member.Tags.dc === name && hasFailed(member)).map(({ Name }) => Name)
-    const Evidence = [oneLine(error), ...(failed.length > 0 ? [`gossip has marked ${listOf(failed)} as failed`] : [])]
-    const isPrimary = name === PrimaryDatacenter
-    yield {
-      ...base,
-      Severity: isPrimary ? 'critical' : 'warning',
-      Summary: `Requests to the datacenter ${name} fail.`,
-      Evidence,
-      Remedy,
-      explains: isPrimary ? [REPLICATION] : [],
-    }
-  }
-}
-
-export const aclReplication: Check = function* ({ replication, nowMs }, explained) {
-  if (replication === undefined || explained.has(REPLICATION)) return
-  const { Enabled, Running, SourceDatacenter, LastError, LastSuccess } = replication
-  if (Enabled && Running && !(Date.parse(LastError) > Date.parse(LastSuccess))) return
-  yield {
-    Severity: 'warning',
-    Check: 'replication-token',
-    Summary:
-      Enabled && Running
-        ? `The replication of ACLs from ${SourceDatacenter} fails.`
-        : 'ACLs are not replicated from the primary datacenter.',
-    Evidence: [
-      Date.parse(LastSuccess) > 0 ? `it last succeeded ${relativeTime(LastSuccess, nowMs)}` : 'it has never succeeded',
-    ],
-    Remedy: "Check acl.tokens.replication on the servers. The leader's log has the error.",
-    Manual: 'guides/datacenters.md#what-is-replicated',
   }
 }
 

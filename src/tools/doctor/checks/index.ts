@@ -6,6 +6,7 @@ import * as clusters from './clusters.ts'
 import { stoppedSync } from './containers.ts'
 import * as datacenter from './datacenter.ts'
 import * as denials from './denials.ts'
+import * as federation from './federation.ts'
 import * as files from './files.ts'
 import * as intentions from './intentions.ts'
 import * as join from './join.ts'
@@ -87,10 +88,10 @@ const CHECKS: readonly Check[] = [
   denials.refusedJobs,
   tokens.policies,
   links.unreachedWanAddress,
+  federation.replicationTokens,
+  federation.federation,
   links.wanGossipPorts,
-  datacenter.federation,
-  tokens.replicationTokens,
-  datacenter.aclReplication,
+  federation.tokenReplication,
   datacenter.peerings,
   datacenter.rotation,
   datacenter.gossipKeys,

@@ -1,4 +1,5 @@
 /** The check for intentions that name no service, and so decide nothing. */
+import { isFederated } from '../../../api/overview/federation.ts'
 import { nearestName } from '../../../base/text/nearest.ts'
 import type { Check } from '../facts.ts'
 import { firstLines, listOf } from '../wording.ts'
@@ -16,9 +17,10 @@ function similarService(name: string, services: readonly string[]): string | und
   return nearestName(name, candidates) ?? candidates.find((each) => name.startsWith(`${each}-`))
 }
 
-export const unknownNames: Check = function* ({ intentions, failing, datacenters }) {
+export const unknownNames: Check = function* ({ intentions, failing, federation }) {
+  const isAlone = federation !== undefined && !isFederated(federation)
   // Intentions apply to all datacenters, and ACLs may hide services.
-  if (intentions === undefined || !failing?.isComplete || datacenters?.length !== 0) return
+  if (intentions === undefined || !failing?.isComplete || !isAlone) return
   const { pairs, services } = intentions
   const known = new Set(['*', ...services.flatMap((name) => [name, name.replace(/-sidecar-proxy$/, '')])])
   const textOf = ({ source, destination }: (typeof pairs)[number]) => `${source} => ${destination}`

@@ -3,9 +3,10 @@
 import { withoutLikelySecrets } from '../../../agent/config/input/secrets.ts'
 import type { LoggedProblem } from '../../../api/index.ts'
 import { errorFromText } from '../../../model/errors.ts'
-import { type Check, RECENT_MINUTES, reportsOf } from '../facts.ts'
+import { type Check, RECENT_MINUTES, REPLICATION, reportsOf } from '../facts.ts'
 import { oneLine } from '../finding.ts'
 import { BACKUP, spanOf } from '../wording.ts'
+import { isOfReplication } from './federation.ts'
 
 /** A failure that lasts is logged again within this time. After it, the trouble may be over. */
 export const CURRENT_MS = 45_000
@@ -113,6 +114,13 @@ export const FAILURES: readonly [message: RegExp, check: string, what: string, r
     'guides/prepared-queries.md#one-query-for-many-services',
   ],
   [
+    /^prepared query cannot fail over with a local token/,
+    'query-failover',
+    'finds no instances in other datacenters for a prepared query, because the token is local',
+    'Store a global token in the field Token of the query, or give its callers one.',
+    'guides/prepared-queries.md#queries-belong-to-one-datacenter',
+  ],
+  [
     /auth method/,
     'auth-method',
     "cannot use an auth method's provider",
@@ -191,12 +199,15 @@ const isBeforeWanJoin = ({ Fields }: LoggedProblem) =>
   errorFromText(Fields.error ?? '').code === 'no-path-to-datacenter'
 
 export const loggedFailures: Check = function* (facts, explained) {
+  const knowsReplication = explained.has(REPLICATION) || (facts.federation !== undefined && !facts.federation.isPartial)
   for (const { name, report, Stats } of reportsOf(facts)) {
     if (explained.has(name)) continue
     const hasJoined = Number(Stats.serf_lan?.members) > 1
     const hasJoinedWan = Number(Stats.consul?.known_datacenters) > 1
     const isOver = (logged: LoggedProblem) =>
-      (hasJoined && isFailedLanJoin(logged)) || (hasJoinedWan && isBeforeWanJoin(logged))
+      (hasJoined && isFailedLanJoin(logged)) ||
+      (hasJoinedWan && isBeforeWanJoin(logged)) ||
+      (knowsReplication && isOfReplication(logged))
     // The error of a request can quote whatever its caller has sent.
     const log = report.Log.filter((logged) => logged.Message !== REQUEST_ERROR && !isOver(logged))
     for (const [pattern, Check, what, Remedy, Manual] of FAILURES) {

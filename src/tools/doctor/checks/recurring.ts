@@ -47,7 +47,7 @@ const isAboutCaller = (logged: LoggedProblem) =>
   logged.Message === REQUEST_ERROR || evidenceOf(logged).includes('from=')
 
 /** This command's requests cause these too. A failed attempt is followed by a record of its caller if it matters. */
-const mayBeOwn = ({ Message }: LoggedProblem) => Message === 'RPC failed to server'
+const mayBeOwn = ({ Message }: LoggedProblem) => Message.startsWith('RPC failed to server')
 
 function wasForLackOfLeader({ Fields }: LoggedProblem): boolean {
   const { code } = errorFromText(Fields.error ?? '')

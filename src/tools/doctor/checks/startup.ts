@@ -8,6 +8,7 @@ import { type Check, type Facts, THIS_AGENT } from '../facts.ts'
 import { oneLine, parseFailureOf, shell } from '../finding.ts'
 import { isTimeout } from '../status/read.ts'
 import { listOf, systemctl } from '../wording.ts'
+import { mayLackTokens } from './federation.ts'
 
 const DOES_NOT_START = 'guides/troubleshooting.md#the-agent-does-not-start'
 const STOPS_THE_AGENT = { Severity: 'critical', explains: [THIS_AGENT] } as const
@@ -220,12 +221,21 @@ export function isRefused({ connectionError }: Facts): boolean {
   return ['ECONNREFUSED', 'ENOENT'].includes(codeOf(connectionError?.cause) ?? '')
 }
 
-export const callerToken: Check = function* ({ tokenError, isAnonymous, leader }, explained) {
+export const callerToken: Check = function* (facts, explained) {
+  const { tokenError, isAnonymous, leader } = facts
   // Without servers, no token can be looked up.
   if (explained.has(THIS_AGENT) || !leader) return
   const base = { Severity: 'critical', Check: 'caller-token', Manual: 'guides/troubleshooting.md#acls' } as const
   const Remedy = "Set CONSUL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN to a token's secret ID. The file takes precedence."
-  if (tokenError?.includes('must be bootstrapped')) {
+  if (tokenError !== undefined && mayLackTokens(facts)) {
+    yield {
+      ...base,
+      Severity: 'info',
+      Summary: "This command's token is not accepted here, which may be because of the broken federation.",
+      Evidence: [tokenError],
+      Remedy: 'Run this command again once that is repaired, or with a token that this datacenter knows.',
+    }
+  } else if (tokenError?.includes('must be bootstrapped')) {
     const Summary = 'ACLs are enabled, but the first token has not been created.'
     yield {
       ...base,

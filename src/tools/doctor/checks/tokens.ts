@@ -1,9 +1,9 @@
-/** Checks of the tokens that agents use for themselves, for DNS, for their services and for replication. */
+/** Checks of the tokens that agents use for themselves, for DNS and for their services. */
 
 import type { TokenState } from '../../../api/index.ts'
 import { hasFeatureLevel } from '../../../core/gossip/feature-support.ts'
 import { emptyNameText } from '../../../model/acl/rule-words.ts'
-import { type Check, type Examined, type Facts, isAlive, isServer, REPLICATION, reportsOf } from '../facts.ts'
+import { type Check, type Examined, type Facts, isAlive, isServer, reportsOf } from '../facts.ts'
 import { type Finding, shell } from '../finding.ts'
 import { dnsTokenCommands } from '../name/token-commands.ts'
 import { listOf, newTokenCommand, relativeTime } from '../wording.ts'
@@ -149,25 +149,6 @@ export function ownTokenRemedy(service: string, isConfigured: boolean): string {
     ? 'put it in "token" of the service\'s definition, and run "consul reload"'
     : 'and register the service again with it'
   return `Create a token with "${shell`consul acl token create -service-identity=${service}`}", ${use}.`
-}
-
-export const replicationTokens: Check = function* (facts, explained) {
-  if (explained.has(REPLICATION)) return
-  for (const { name, Config, report } of reportsOf(facts)) {
-    const token = report.Tokens.replication
-    const problem = token && (token.Source === 'anonymous' ? 'is not set' : problemOf(token))
-    if (token === undefined || problem === undefined) continue
-    yield {
-      Severity: 'critical',
-      Check: 'replication-token',
-      Summary: `${name} cannot replicate from ${Config.PrimaryDatacenter}, because its replication token ${problem}.`,
-      Evidence: token.Source === 'anonymous' ? ['acl.tokens.replication is empty'] : evidenceOf(token),
-      Remedy:
-        'Create a token with acl:write, operator:write, and read access to all services and intentions in the primary datacenter. Set it on each server with "consul acl set-agent-token replication".',
-      Manual: 'guides/datacenters.md#join-a-second-datacenter',
-      explains: [REPLICATION],
-    }
-  }
 }
 
 export const expiringTokens: Check = function* (facts) {

@@ -15,7 +15,7 @@ const SCREEN_LINES = 24
 const LABEL_WIDTH = 13
 const TEXT_WIDTH = 120 - LABEL_WIDTH
 /** The lines that each list may take below its first. */
-const LINES_MAX = { servers: 3, services: 5, nodes: 3, versions: 5 }
+const LINES_MAX = { servers: 3, federation: 3, services: 5, nodes: 3, versions: 5 }
 
 type Row = [label: string, severity: Parameters<Paint>[0] | undefined, text: string, details?: string[]]
 
@@ -29,6 +29,7 @@ export function formatStatus(status: Status, nowMs: number, paint: Paint): strin
   const lines = [
     leaderRow(status),
     serversRow(status, nowMs),
+    federationRow(status),
     ...healthRows(status, nowMs),
     unsyncedRow(status),
     ...upkeepRows(status, nowMs),
@@ -92,6 +93,17 @@ function serversRow({ Servers }: Status, nowMs: number): Row | undefined {
     text,
     firstOf(details, LINES_MAX.servers),
   ]
+}
+
+function federationRow({ Federation }: Status): Row | undefined {
+  if (Federation === undefined) return undefined
+  const { Status, Primary, Datacenters, Problems } = Federation
+  const [first, ...others] = Problems
+  if (first === undefined)
+    return ['Federation', Status, `reaches ${listOf(Datacenters.map(({ Name }) => Name))}; the primary is ${Primary}`]
+  const details = [first.Effect, ...others.map(({ Cause }) => oneLine(Cause))]
+  const severity = Status === 'passing' ? undefined : Status
+  return ['Federation', severity, oneLine(first.Cause), firstOf(details, LINES_MAX.federation)]
 }
 
 function healthRows(status: Status, nowMs: number): Row[] {

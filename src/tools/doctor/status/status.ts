@@ -16,6 +16,7 @@ import {
 import type { FailingService } from '../../../api/overview/attribute.ts'
 import { availabilityOfService, type InstanceHealth, severityOf } from '../../../api/overview/availability.ts'
 import type { FailingCheck } from '../../../api/overview/failures.ts'
+import { assessFederation, stopsReplication } from '../../../api/overview/federation.ts'
 import { causesOf, conditionOf } from '../../../api/overview/health.ts'
 import { drainCheckId, drainIdOf } from '../../../model/catalog/drain-check.ts'
 import { CLUSTER_TAG, DATA_TAG } from '../../../model/cluster/identity.ts'
@@ -25,12 +26,15 @@ import { readSelf } from '../gather.ts'
 import { type Peer, type PeerState, pairPeers, peersOf } from '../peers.ts'
 import { type NextExpiry, readNextExpiry } from './expiry.ts'
 import { readFaults, type ServerFault } from './faults.ts'
+import { type FederationStatus, federationStatus, readFederation } from './federation.ts'
 import { type Failing, isTimeout, Reads, readFailing } from './read.ts'
 import { readUnsynced } from './unsynced.ts'
 import { type ReleaseInUse, releasesInUse } from './versions.ts'
 
 const READ_MS = 5_000
 const LEADERLESS_READ_MS = 2_000
+/** The leader waits for up to 4 s for another datacenter. */
+const FEDERATION_READ_MS = 6_000
 
 export interface FailedCheck {
   Node: string
@@ -73,23 +77,35 @@ export interface Status {
   /** `Time` is "" if no backup has succeeded. Absent if none are scheduled. */
   Backup?: { Status: Severity; Time: string; Error: string }
   FailingPeerings?: { Name: string; Status: Severity; State: string }[]
+  /** Absent unless the datacenter is federated and has a leader. */
+  Federation?: FederationStatus | undefined
   /** Of the agents that the token may read. Absent for another datacenter, or if it may read none. */
   Versions?: ReleaseInUse[]
   Unchecked: Unchecked[]
 }
 
 /** Rejects if the agent does not respond. @param isLocal whether the datacenter is the agent's own */
-export async function readStatus(consul: Consul, isLocal: boolean, nowMs: number): Promise<Status> {
+export async function readStatus(
+  consul: Consul,
+  isLocal: boolean,
+  nowMs: number,
+  { federation = true } = {},
+): Promise<Status> {
   const options = { timeoutMs: READ_MS }
   const [status, Unsynced] = await Promise.all([
-    readOfServers(consul, isLocal, nowMs),
+    readOfServers(consul, isLocal, nowMs, federation),
     isLocal ? readUnsynced(consul, options) : [],
   ])
   if (Unsynced.length === 0) return status
   return { ...status, Status: status.Status === 'critical' ? 'critical' : 'warning', Unsynced }
 }
 
-async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): Promise<Status> {
+async function readOfServers(
+  consul: Consul,
+  isLocal: boolean,
+  nowMs: number,
+  withFederation: boolean,
+): Promise<Status> {
   const options = { timeoutMs: READ_MS }
   const reads = new Reads()
   const leader = await consul.status.leader(options).catch(async (error: unknown) => {
@@ -109,7 +125,7 @@ async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): P
   const brief = isLocal
     ? reads.attempt("the agents' certificates", 'agent:read', consul.agent.diagnostics({ ...stale, brief: true }))
     : undefined
-  const [autopilot, replicas, failing, certificate, backups, peerings, agents, peers] = await Promise.all([
+  const [autopilot, replicas, failing, certificate, backups, peerings, agents, peers, federation] = await Promise.all([
     ofLeader('the servers', 'operator:read', () => consul.operator.autopilotState(options)),
     ofLeader('the comparison of replicas', 'operator:read', () => consul.operator.replicas(options)),
     readFailing(consul, reads, stale),
@@ -118,8 +134,10 @@ async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): P
     ofLeader('peerings', 'peering:read', () => consul.peering.list(options)),
     isLocal ? consul.agent.members(options).catch(() => []) : [],
     leader === '' && isLocal ? readPeers(consul, stale) : undefined,
+    leader !== '' && withFederation ? readOfFederation(consul, reads, isLocal) : undefined,
   ])
-  if (reads.unknownToken !== undefined) throw reads.unknownToken
+  // The token may be valid, and not have been replicated.
+  if (reads.unknownToken !== undefined && !federation?.isStale) throw reads.unknownToken
   const [members, Versions] = [agents.filter(isServer), releasesInUse(agents)]
   const asRead = <T>(value: T | undefined) => ({ value, missing: value === undefined, failure: undefined })
   const quorum = assessQuorum(asRead(leader), asRead(autopilot), false)
@@ -153,6 +171,7 @@ async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): P
     FailingPeerings: peerings
       ?.map((each) => ({ Name: each.Name, Status: severityOfPeering(each), State: each.State }))
       .filter(({ Status }) => Status !== 'passing'),
+    Federation: federation?.status,
     ...(Versions.length > 0 && { Versions }),
   }
   const verdict = worstVerdict([
@@ -161,9 +180,17 @@ async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): P
     failing?.isComplete ? 'passing' : 'unchecked',
     certificate?.Status ?? 'passing',
     status.Backup?.Status ?? 'passing',
+    status.Federation?.Status ?? 'passing',
     ...(status.FailingPeerings ?? []).map(({ Status }) => Status),
   ])
   return { Status: verdict as Status['Status'], ...status, Unchecked: reads.unchecked }
+}
+
+async function readOfFederation(consul: Consul, reads: Reads, isLocal: boolean) {
+  const self = isLocal ? await readSelf(consul, { timeoutMs: LEADERLESS_READ_MS }).catch(() => undefined) : undefined
+  const own = self?.Config
+  const report = await readFederation(consul, reads, { isLocal, own }, { timeoutMs: FEDERATION_READ_MS })
+  return report && { status: federationStatus(report, own), isStale: assessFederation(report).some(stopsReplication) }
 }
 
 function identityOf(servers: readonly AgentMember[]): Pick<Status, 'ClusterID' | 'DataID'> {

@@ -8,6 +8,7 @@ import { autopilotConfiguration, autopilotState, dismissServer, serverHealth } f
 import { backups } from './backups.ts'
 import { ENROLLMENT_ENDPOINTS } from './enrollment.ts'
 import { featureGate, featureGates } from './feature-gates.ts'
+import { federation } from './federation.ts'
 import { keyring } from './keyring.ts'
 import { raftConfiguration, raftPeer, rpcMethods, skipEntry, transferLeader, usage } from './operator.ts'
 import { compareReplicas, rebuildReplica, replicas } from './replicas.ts'
@@ -44,6 +45,12 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
     permission: viaRpc('Operator.RaftSkipEntry'),
     parameters: ['dc', 'entry', 'lost-server'],
     response: 'SkippedEntry',
+  }),
+  get('/v1/operator/federation', federation, {
+    summary: 'Test the other datacenters, and report what fails to replicate (a Proconsul extension)',
+    permission: viaRpc('Operator.Federation'),
+    parameters: ['dc'],
+    response: 'FederationReport',
   }),
   get('/v1/operator/replicas', replicas, {
     summary: "Read the latest comparison of the servers' states (a Proconsul extension)",

@@ -91,6 +91,27 @@ export const OPERATOR_SCHEMAS = {
     ['Problem'],
   ),
   SkippedEntry: object({ Skipped: boolean, AppliedBy: string, Servers: listOrNull(string) }),
+  RemoteDatacenter: object({
+    Name: string,
+    State: choice('reachable', 'leaderless', 'blocked', 'down', 'left'),
+    Error: string,
+    Servers: list(string),
+    Primary: string,
+    IsStandalone: boolean,
+  }),
+  FederationReport: object(
+    {
+      Datacenter: string,
+      Primary: string,
+      IsStandalone: boolean,
+      Dissenters: list(object({ Node: string, Primary: string })),
+      Datacenters: list(ref('RemoteDatacenter')),
+      ReplicatesTokens: boolean,
+      Failures: list(object({ Data: string, Error: string, Since: string })),
+      Token: ref('TokenState'),
+    },
+    ['ReplicatesTokens', 'Token'],
+  ),
   ComparedServer: object(
     { ID: string, Name: string, Status: choice('same', 'different', 'skipped'), Tables: list(string), Reason: string },
     ['Tables', 'Reason'],
