@@ -45,6 +45,7 @@ import { primaryCaller } from './primary-caller.ts'
 import { reconcileDuty } from './reconcile.ts'
 import type { ConfigReplicationDuty } from './replication.ts'
 import { replicationDuty } from './replication.ts'
+import { ReplicationProgress } from './replication-progress.ts'
 import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
 import { makeUpgrade } from './upgrade.ts'
 
@@ -76,6 +77,7 @@ interface LeadingServer {
 
 export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
   healthSummary: Autopilot['summary']
+  replicationFailures: ReplicationProgress['failures']
   /** Creates the server management token, if there is none yet and this node is a server. */
   requireServerToken(node: string): void
 }
@@ -119,7 +121,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
       log,
     }),
   )
-  const { replication, federation, aclReplication, declarations } = openReplication(agent, components, caller)
+  const { replication, federation, aclReplication, declarations, progress } = openReplication(agent, components, caller)
   const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
   const aclInit = new AclInitDuty({
     config,
@@ -136,7 +138,10 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
   const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
   const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
   const virtualIps = adopt(unusedVirtualIpsDuty({ host, store, propose, log: log.named('connect') }))
-  const ca = adopt(new CaManager({ config, host, store, caller, tokens, signer, propose, log: log.named('connect') }))
+  const ca = adopt(
+    new CaManager({ config, host, store, caller, tokens, signer, propose, progress, log: log.named('connect') }),
+  )
+  tokens.onChange((kind) => kind === 'replication' && ca.retryPrimary())
   const apiGateways = adopt(
     apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
   )
@@ -177,9 +182,9 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
     identity.recheck()
   })
 
-  const duties: Duty[] = [timers, catalog, autopilot, replication, federation, aclInit, aclReplication, expired]
-  duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains, identity)
-  duties.push(declarations)
+  const duties: Duty[] = [timers, catalog, autopilot, progress, replication, federation, aclInit, aclReplication]
+  duties.push(declarations, expired, peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates)
+  duties.push(drains, identity)
   const leadership = takeLeadership({
     config,
     host,
@@ -197,6 +202,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
   reloads.onReload((fresh) => leadership.setBootstrapEntries(fresh.bootstrapEntries))
   return {
     aclReplication: () => aclReplication.status(),
+    replicationFailures: () => progress.failures(),
     requireServerToken(node) {
       if (members().some(({ name }) => name === node)) aclInit.requireServerToken()
     },
@@ -220,21 +226,144 @@ function openReplication(agent: LeaderDeps, components: LeadingServer, caller: P
   const token = () => tokens.get('replication')
   const olderServer = () => findOlderServer(pools.lanServers())
   const { copies } = raft
-  const replication = replicationDuty({ config, host, store, caller, propose, token, olderServer, copies, log })
-  const federation = federationDuty({ config, host, store, caller, propose, token, internalToken, log })
+  const progress = new ReplicationProgress(host)
+  const common = { config, host, store, caller, progress, propose, token, log }
+  const replication = replicationDuty({ ...common, olderServer, copies })
+  const federation = federationDuty({ ...common, internalToken })
   const aclLog = host.log.named('server').named('acl')
-  const aclReplication = aclReplicationDuty({ config, host, store, caller, replica, tokens, copies, log: aclLog })
-  const wanMembers = () => pools.wan?.serf.members() ?? []
-  const declarations = declarationsDuty({ config, host, store, caller, propose, token, wanMembers, log })
+  const aclReplication = aclReplicationDuty({ ...common, replica, tokens, copies, log: aclLog })
+  const declarations = declarationsDuty({ ...common, wanMembers: () => pools.wan?.serf.members() ?? [] })
   for (const duty of [replication, federation, aclReplication, declarations]) disposables.adopt(duty, stop)
   pools.onMember('wan', declarations.recheck)
+  tokens.onChange((kind) => kind === 'replication' && ca.retryPrimary())
+  const apiGateways = adopt(
+    apiGatewayDuty({ config, host, store, propose, olderServer, log: log.named('api_gateway_controller') }),
+  )
+  const kvHistory = adopt(kvHistoryDuty({ config, host, store, replica, hasHistoryPeer, log }))
+  const listedServices = adopt(listedServicesDuty({ host, store, propose, members }))
+  const serialize = writeQueues.featureGates
+  const gates = adopt(featureGatesDuty({ bootstrap: config.featureGates, store, propose, serialize, members, log }))
+  const drains = adopt(drainsDuty({ datacenter: config.datacenter, host, store, propose, log }))
+  const autopilot = adopt(
+    new Autopilot({
+      config,
+      nodeId,
+      host,
+      store,
+      replica,
+      pool,
+      ownStats,
+      identity: raft.identity,
+      rejection,
+      members,
+      formerNames,
+      responds: ({ name, addr, port }) => pools.lan.ping({ name, host: addr, port }, PING_MS),
+      forceLeave,
+      log,
+    }),
+  )
+  pools.onMember('wan', () => aclInit.recheck())
+  pools.onMember('lan', (event, member) => {
+    catalog.onMember(event, member)
+    autopilot.onMember(event, member)
+    aclInit.recheck()
+    upgrade.recheck()
+    apiGateways.recheck()
+    if (!isServer(member.tags)) return
+    kvHistory.serverChanged()
+    listedServices.recheck()
+    gates.recheck()
+    identity.recheck()
+  })
+
+  const duties: Duty[] = [
+    timers,
+    catalog,
+    autopilot,
+    progress,
+    replication,
+    federation,
+    aclInit,
+    aclReplication,
+    expired,
+  ]
+  duties.push(peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates, drains, identity)
+  duties.push(declarations)
+  const leadership = takeLeadership({
+    config,
+    host,
+    store,
+    replica,
+    dispatch,
+    prepare: [() => identity.prepare(), () => aclInit.prepare(), upgrade.prepare],
+    duties: duties.concat(components.duties, { start: pools.announceLeader, stop() {} }),
+    reconcile: catalog.all,
+    olderServer,
+    nameOf: (leader) => members().find((member) => serverOf(member, config.datacenter)?.id === leader)?.name ?? leader,
+    log,
+  })
+  disposables.defer(store.onListenerError(leadership.restart))
+  reloads.onReload((fresh) => leadership.setBootstrapEntries(fresh.bootstrapEntries))
+  return {
+    aclReplication: () => aclReplication.status(),
+    replicationFailures: () => progress.failures(),
+    requireServerToken(node) {
+      if (members().some(({ name }) => name === node)) aclInit.requireServerToken()
+    },
+    renewSession: timers.renew,
+    queueCoordinate: timers.queueCoordinate,
+    health: () => autopilot.health(),
+    dismissServer: (name) => autopilot.missing.dismiss(name),
+    healthSummary: () => autopilot.summary(),
+    ca,
+    reassert: () => leadership.reassert(),
+  }
+}
+
+/** The duties that copy data from the primary datacenter. */
+function openReplication(agent: LeaderDeps, components: LeadingServer, caller: Pick<Caller, 'call'>) {
+  const { config, host, tokens, disposables } = agent
+  const { raft, pools, internalToken } = components
+  const { store, replica } = raft
+  const { propose } = replica
+  const log = host.log.named('server').named('replication')
+  const token = () => tokens.get('replication')
+  const olderServer = () => findOlderServer(pools.lanServers())
+  const { copies } = raft
+  const progress = new ReplicationProgress(host)
+  const replication = replicationDuty({
+    config,
+    host,
+    store,
+    caller,
+    progress,
+    propose,
+    token,
+    olderServer,
+    copies,
+    log,
+  })
+  const federation = federationDuty({ config, host, store, caller, progress, propose, token, internalToken, log })
+  const aclLog = host.log.named('server').named('acl')
+  const aclReplication = aclReplicationDuty({
+    config,
+    host,
+    store,
+    caller,
+    progress,
+    replica,
+    tokens,
+    copies,
+    log: aclLog,
+  })
+  for (const duty of [replication, federation, aclReplication]) disposables.adopt(duty, stop)
   tokens.onChange((kind) => {
     if (kind !== 'replication') return
     replication.restart()
     federation.restart()
     declarations.restart()
   })
-  return { replication, federation, aclReplication, declarations }
+  return { replication, federation, aclReplication, declarations, progress }
 }
 
 /** The duty that upgrades the state of older versions, once no server and no primary datacenter needs its old form. */
