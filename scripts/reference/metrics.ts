@@ -21,7 +21,7 @@ const SUBJECTS = (
     ['HTTP, DNS and the cache', /^(api|http|dns|cache|client\.(api|views|rpc\.error))\./],
     ['RPC and gRPC', /^(rpc|client|grpc|workers)\./],
     ['Access control', /^acl\./],
-    ['Catalog, keys and queries', /^(catalog|health|kvs|txn|session|prepared-query)\./],
+    ['Catalog, keys and queries', /^(catalog|failover|health|kvs|txn|session|prepared-query)\./],
     ['Services without an agent', /^agentless\./],
     ['Notifications', /^notify\./],
     ['Service mesh', /^(config_entry|discovery_chain|federation_state|intention|peering|xds)\./],

@@ -1,7 +1,6 @@
 /** Plain lookups of a declared service get another datacenter's instances, and no other read does. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { gunzipSync } from 'node:zlib'
 import type { DnsExplanation } from '../../src/model/catalog/dns-explanation.ts'
 import type { HistoryPage } from '../../src/model/catalog/history.ts'
 import type { ListedFailover } from '../../src/model/sites/failover.ts'
@@ -18,8 +17,9 @@ function withWeb(dc: Sites, script: () => Promise<void>): Promise<void> {
   })
 }
 
+/** The simulator does not compress snapshots. */
 const storedKeys = async (dc: Sites) =>
-  gunzipSync(await dc.snapshot(dc.servers[0]!))
+  Buffer.from(await dc.snapshot(dc.servers[0]!))
     .toString('latin1')
     .match(/proconsul-failover[:-]\w*/g) ?? []
 
@@ -82,7 +82,12 @@ test('every kind of watcher and lookup follows each switch, without an empty ans
 })
 
 test('each lookup decides by its own rule of health, and only named tags fail over', () => {
-  const dc = new Sites({ shared: { translate_wan_addrs: true, telemetry: { prometheus_retention_time: '1h', disable_hostname: true, enable_host_metrics: false } } })
+  const dc = new Sites({
+    shared: {
+      translate_wan_addrs: true,
+      telemetry: { prometheus_retention_time: '1h', disable_hostname: true, enable_host_metrics: false },
+    },
+  })
   const dig = (name: string) => dc.text(dc.client, name)
   return withWeb(dc, async () => {
     await dc.instance(SECOND, 'passing', { Tags: ['v2', 'primary'] })
@@ -158,6 +163,7 @@ test('a target that is cut off or hangs is skipped within 5 s, but not one that 
     dc.dc3.suspend()
     await dc.sleep(5_000)
     assert.deepEqual(watcher.texts, [SECOND, THIRD, ''])
+    assert.ok((await storedKeys(dc)).includes('proconsul-failover:web'))
     await dc.sleep(61_000)
     assert.ok(!(await storedKeys(dc)).includes('proconsul-failover:web'))
 
@@ -207,7 +213,7 @@ test('an election and restores keep the answer, and without a leader it lasts fo
 })
 
 test('a last known answer from another datacenter serves only the lookups that fail over', () => {
-  const dc = new Sites()
+  const dc = new Sites({ shared: { proconsul: { last_known_answers: { http: true } } } })
   return withWeb(dc, async () => {
     await dc.declare('web')
     await dc.instance(LOCAL, 'critical')

@@ -1,4 +1,5 @@
 /** What the reference says of metrics beyond agent/telemetry/descriptions.ts, which every agent loads. */
+import { FAILOVER_GAUGES } from '../../../src/agent/server/failover/gauges.ts'
 import type { Descriptions } from '../../../src/base/metrics/metrics.ts'
 import { HEALTH_GAUGES } from '../../../src/core/store/catalog/health-series.ts'
 
@@ -6,6 +7,7 @@ import { HEALTH_GAUGES } from '../../../src/core/store/catalog/health-series.ts'
 export const FURTHER_METRICS: Descriptions = {
   gauge: {
     ...Object.fromEntries(Object.entries(HEALTH_GAUGES).map(([name, { help }]) => [name, help])),
+    ...FAILOVER_GAUGES,
     process_max_fds:
       'Limit on open file descriptors. Like all `process_*`, only in Prometheus, and without the prefix.',
     process_open_fds: 'Open file descriptors.',
@@ -47,7 +49,7 @@ export const FURTHER_METRICS: Descriptions = {
  * By the first pattern that matches. Otherwise a description that starts with "Time" means ms, and any other a count.
  */
 export const UNITS: readonly (readonly [RegExp, string])[] = [
-  [/^agentless\.deregistration_paused$|^agent\.unsynced$/, '0 or 1'],
+  [/^agentless\.deregistration_paused$|^agent\.unsynced$|^failover\./, '0 or 1'],
   [/_ns$/, 'ns'],
   [/-ms$/, 'ms'],
   [/[._]expiry$|^backup\.age|^host\.uptime|_seconds/, 'seconds'],
@@ -66,6 +68,8 @@ const LEAF = ['datacenter', 'partition', 'namespace', 'service', 'kind']
 export const LABELS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^agentless\.(checks|deregistration_paused)$/, ['kind']],
   [/^api\.http$/, ['method', 'path']],
+  [/^failover\.active/, ['service', 'tag']],
+  [/^failover\.target/, ['target']],
   [/^backup\./, ['source']],
   [/^cache\.(TYPE\.)?fetch_success/, ['result_not_modified']],
   [/^cache\.(TYPE\.)?fetch_error/, ['fatal']],

@@ -69,6 +69,7 @@ const SHARED_SERVICE = {
 }
 
 const DRAIN = { ...NO_DRAIN_ORDER, Node: SECRET, Reason: SECRET, Force: true }
+const FAILOVER = { Service: SECRET, Datacenters: [], Nearest: true, Tags: [] }
 const DRAINS = [DRAIN, { ...DRAIN, ServiceName: SECRET }]
 
 /** A cluster with one object of each readable kind, all with the same name. */
@@ -116,6 +117,7 @@ function withData() {
   const drains = absent.map((order) => cluster.call('Drain.Start', order).Drains[0]!.ID)
   const { AccessorID } = cluster.call('ACL.TokenSet', { ACLToken: { ...TOKEN, Description: SECRET } })
   cluster.apply(declareCommand('dc1', 'prefix', 'copied/', { Prefix: 'copied/', ID: 'declared', Secret: SECRET }))
+  cluster.call('Failover.Set', FAILOVER)
   return {
     cluster,
     ids: {
@@ -214,6 +216,9 @@ const SAMPLES: Samples = {
   'Drain.Start': () => DRAINS,
   'Drain.Stop': ({ drains }) => drains.map((ID) => ({ ID })),
   'Drain.List': () => [{ Node: '', ServiceName: '' }],
+  'Failover.Set': () => [{ ...FAILOVER, Tags: ['new'] }],
+  'Failover.Delete': () => [FAILOVER],
+  'Failover.Updates': () => [{ Services: [] }],
   'Session.Apply': ({ session }) => [
     { Op: 'create', Session: aSession({ Node: SECRET }) },
     { Op: 'destroy', Session: aSession({ ID: session }) },

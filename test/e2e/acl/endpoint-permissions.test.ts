@@ -72,6 +72,8 @@ const SAMPLES: Record<string, Sample> = {
   'POST /v1/operator/notify-test/': { end: 'ops' },
   'POST /v1/drains': { body: { ServiceName: NAME, Reason: 'test', DryRun: true } },
   'DELETE /v1/drains/': { end: '{drain}' },
+  'PUT /v1/failover/': { body: { Nearest: true } },
+  'DELETE /v1/failover/': { end: 'other' },
   'GET /v1/catalog/gateway-services/': { end: GATE },
   'GET /v1/health/state/': { end: 'any' },
   'PUT /v1/config': { body: entry },
@@ -207,6 +209,7 @@ suite('endpoint permissions', () => {
     await manage('PUT', '/v1/config', { Kind: 'exported-services', Name: 'default', Services })
     await manage('PUT', `/v1/event/fire/${NAME}`, '')
     await manage('PUT', `/v1/connect/intentions/exact${intentionQuery}`, { Action: 'allow' })
+    for (const name of [NAME, 'other']) await send(MANAGEMENT, 'PUT', `/v1/failover/${name}`, { Nearest: true })
     const drain = { Node: NAME, ServiceName: NAME, ServiceID: 'absent', Reason: 'test', Force: true }
     ids.drain = JSON.parse((await send(MANAGEMENT, 'POST', '/v1/drains', drain)).body).Drains[0].ID
     ids.session = (await manage('PUT', '/v1/session/create', { Node: NAME, Checks: [] })).ID

@@ -37,6 +37,8 @@ const NO_CHANGE = [
   '/v1/operator/backups',
   // Nothing is drained.
   '/v1/drains',
+  // No service has a failover.
+  '/v1/failovers',
   // No gate is set.
   ...['/v1/operator/features', '/v1/operator/feature/'],
 ]

@@ -57,7 +57,7 @@ export const NOT_COVERED: Record<string, string> = {
 }
 /** Endpoints that Consul 1.16.4 lacks, need another cluster, or are part of the legacy ACL system. */
 export const NOT_COMPARABLE =
-  /^\w+ \/v1\/(openapi\.json|features|callers|drains|history|operator\/(history|notify-test)|kv-|follow|catalog\/(renew|monitors)|operator\/(agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|(acl|agent)\/denials|operator\/feature|(exported|imported)-services|internal\/rpc\/methods|agent\/(conditional-tags|diagnostics|restart|dns\/explain|metrics\/certificates)|acl\/(oidc|explain|token\/rotate|tokens\/not-seen|templated-|create|update|destroy|info|clone|list|rules)|internal\/(ui\/oidc-|ui\/metrics-proxy|ui\/health-history|service-virtual-ip)|peering\/(token|establish))|^PUT \/v1\/connect\/ca/
+  /^\w+ \/v1\/(openapi\.json|features|callers|drains|failover|history|operator\/(history|notify-test)|kv-|follow|catalog\/(renew|monitors)|operator\/(agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|(acl|agent)\/denials|operator\/feature|(exported|imported)-services|internal\/rpc\/methods|agent\/(conditional-tags|diagnostics|restart|dns\/explain|metrics\/certificates)|acl\/(oidc|explain|token\/rotate|tokens\/not-seen|templated-|create|update|destroy|info|clone|list|rules)|internal\/(ui\/oidc-|ui\/metrics-proxy|ui\/health-history|service-virtual-ip)|peering\/(token|establish))|^PUT \/v1\/connect\/ca/
 
 /** The names under which generated IDs are saved. */
 const sessionOf = (node: string) => `s_${node.replace('-', '_')}`

@@ -15,7 +15,7 @@ const LENIENT = new Set(['PUT /v1/session/create', 'POST /v1/discovery-chain/{se
 
 /** Operations that need ACLs or gossip keys, or can run only once. openapi.test.ts covers them. */
 export const ELSEWHERE =
-  /^\w+ \/v1\/(acl\/|agent\/(top|denials|conditional-tags|diagnostics|dns|token|reload|restart|monitor|join|leave|connect\/authorize)|connect\/ca\/configuration|coordinate\/update|internal\/(federation-state\/|acl\/|ui\/oidc-|ui\/health-history|rpc\/methods)|catalog\/(renew|monitors)|operator\/(agentless|top|backups|enrollment|replicas|feature|keyring|raft\/peer)|snapshot|openapi|features|callers|drains|history|operator\/(history|notify-test)|(ex|im)ported-services|kv-)/
+  /^\w+ \/v1\/(acl\/|agent\/(top|denials|conditional-tags|diagnostics|dns|token|reload|restart|monitor|join|leave|connect\/authorize)|connect\/ca\/configuration|coordinate\/update|internal\/(federation-state\/|acl\/|ui\/oidc-|ui\/health-history|rpc\/methods)|catalog\/(renew|monitors)|operator\/(agentless|top|backups|enrollment|replicas|feature|keyring|raft\/peer)|snapshot|openapi|features|callers|drains|failover|history|operator\/(history|notify-test)|(ex|im)ported-services|kv-)/
 
 export class OpenApiChecker {
   readonly #described = makeOpenApiValidator(openApi(ROUTES))

@@ -215,6 +215,7 @@ const NOT_COVERED = [
   ...['GET /v1/internal/ui/health-history', 'GET /v1/agent/restart', 'PUT /v1/agent/restart'],
   ...['GET /v1/history', 'GET /v1/operator/history', 'POST /v1/operator/notify-test/{name}'],
   ...['GET /v1/drains', 'POST /v1/drains', 'DELETE /v1/drains/{id}'],
+  ...['GET /v1/failovers', 'PUT /v1/failover/{service}', 'DELETE /v1/failover/{service}'],
   ...[
     'GET /v1/exported-services',
     'GET /v1/kv-changes/{prefix}',

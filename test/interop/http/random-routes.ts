@@ -11,7 +11,7 @@ import type { Request } from '../harness/request-table.ts'
 /** Routes of later Consul versions are left out. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
-    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(conditional-tags|diagnostics|restart|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|(acl|agent)\/denials|kv-|history|operator\/(history|notify-test)|drains|callers|acl\/tokens\/not-seen)/.test(
+    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(conditional-tags|diagnostics|restart|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|(acl|agent)\/denials|kv-|history|operator\/(history|notify-test)|drains|failover|callers|acl\/tokens\/not-seen)/.test(
       pattern,
     ),
 )
@@ -69,6 +69,9 @@ export const NOT_COVERED: Record<string, string> = {
   'GET /v1/drains': "is Proconsul's own",
   'POST /v1/drains': "is Proconsul's own",
   'DELETE /v1/drains/': "is Proconsul's own",
+  'GET /v1/failovers': "is Proconsul's own",
+  'PUT /v1/failover/': "is Proconsul's own",
+  'DELETE /v1/failover/': "is Proconsul's own",
   'GET /v1/kv-changes/': "is Proconsul's own",
   'PUT /v1/kv-restore/': "is Proconsul's own",
   'DELETE /v1/kv-history/': "is Proconsul's own",

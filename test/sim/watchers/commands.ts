@@ -8,9 +8,11 @@ import { storedDrains } from '../../../src/core/store/catalog/drain-records.ts'
 import type { ReadTxn } from '../../../src/core/store/engine/rows.ts'
 import { gatesCommand } from '../../../src/core/store/feature-gates.ts'
 import { ROOTS_INDEX_KEY } from '../../../src/core/store/mesh/connect-ca.ts'
+import { declareCommand, removeCommand } from '../../../src/core/store/sites/declarations.ts'
+import { rowPrefix } from '../../../src/core/store/sites/failover.ts'
 import { NO_PROXY, type NodeService } from '../../../src/model/catalog/catalog.ts'
 import { BACKUP_RECORD_KEY } from '../../../src/model/cluster/backup.ts'
-import { GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../../src/model/cluster/system-metadata.ts'
+import { FAILOVER_TARGETS, GATEWAY_VIRTUAL_IPS, VIRTUAL_IPS } from '../../../src/model/cluster/system-metadata.ts'
 import type { Command, CommandType } from '../../../src/model/command.ts'
 import { completeEntry } from '../../../src/model/config-entries/config-entry.ts'
 import { type KVHistoryCommand, NO_HISTORY_COMMAND, type RestoreOp } from '../../../src/model/kv/history.ts'
@@ -151,6 +153,24 @@ function systemMetadata(gen: CommandGenerator): Command {
   return gen.chance(0.5) ? mesh.randomMetadata(gen) : mesh.metadata(BACKUP_RECORD_KEY, String(gen.index))
 }
 
+/** What an operator and a leader write for the failover of `web`, in any order. */
+function failover(gen: CommandGenerator): Command {
+  const declared = { Service: 'web', Datacenters: ['dc3', 'dc2'], Nearest: false, Tags: gen.some(['a']) }
+  if (gen.chance(0.25)) return declareCommand('dc1', 'failover', 'web', { ...declared, ID: 'id', Secret: 'secret' })
+  if (gen.chance(0.1)) return removeCommand('dc1', 'failover', 'web')
+  const Node = gen.one(['n1', 'n2'])
+  const remote = {
+    Node: { Node },
+    Service: aService({ Service: 'web', Tags: gen.some(['a']) }),
+    Checks: [aCheck({ Node, Status: gen.one(['passing', 'warning']) })],
+  }
+  const [Key, value] = gen.chance(0.4)
+    ? [FAILOVER_TARGETS, gen.some(['dc2', 'dc3'], 0.7)]
+    : [rowPrefix('web', gen.one(['dc2', 'dc3'])) + Node, remote]
+  const Entry = { Key, Value: JSON.stringify(value), CreateIndex: 0, ModifyIndex: 0 }
+  return { type: 'SystemMetadata', body: { Op: gen.chance(0.25) ? 'delete' : 'upsert', Entry } }
+}
+
 /** A generator of each command type. A new type does not compile without one. */
 const MAKERS: Record<CommandType, Maker> = {
   Register: register,
@@ -204,6 +224,7 @@ export const MIXTURES: readonly (readonly Maker[])[] = [
   [configEntry, configEntry, configEntry, intention, caChange, featureGate],
   [register, register, deregister, txn, catalogChange, session, query, coordinates, keyCommand],
   [register, deregister, configEntry, configEntry, meshEntry, intention, peerings, federationState, systemMetadata],
+  [catalogChange, failover, failover],
 ]
 
 /** The first commands of a leader, as far as they affect later ones. */

@@ -139,7 +139,12 @@ export const QUERIES: { [M in Method]?: (gen: Gen) => Partial<Args<M>> } = {
   }),
   'Health.NodeChecks': (gen) => ({ Node: node(gen), ...checkFilter(gen), ...peer(gen) }),
   'Health.ServiceChecks': (gen) => ({ ServiceName: service(gen), ...meta(gen), ...checkFilter(gen), ...peer(gen) }),
-  'Health.ServiceNodes': (gen) => ({ ...instances(gen), ...instanceFilter(gen) }),
+  'Health.ServiceNodes': (gen) =>
+    gen.chance(0.3)
+      ? { ServiceName: 'web', Failover: gen.one([1, 2]), TagFilter: gen.chance(0.3), ServiceTags: ['a'] }
+      : { ...instances(gen), ...instanceFilter(gen) },
+  'Failover.List': none,
+  'Failover.Updates': () => ({ Services: [{ Service: 'web', Secret: 'secret', Version: '', Index: 0 }] }),
   'Agentless.Instances': (gen) => ({
     Node: 'n1',
     ServiceID: gen.mostly('', ['a', 'b'], 0.5),

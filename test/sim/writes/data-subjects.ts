@@ -225,6 +225,20 @@ const drains: Subject = {
   ],
 }
 
+const failovers: Subject = {
+  reads: [call('Failover.List', {})],
+  writes: [
+    (c) =>
+      call('Failover.Set', {
+        Service: c.pick(['a', 'b']),
+        Datacenters: ['dc1'],
+        Nearest: false,
+        Tags: [c.pick(['x', 'y'])],
+      }),
+    (c) => call('Failover.Delete', { Service: c.pick(['a', 'b']) }),
+  ],
+}
+
 const query = (c: Choices) => {
   const Service = { ...NO_QUERY.Service, Service: `service-${c.serial()}` }
   return { ...NO_QUERY, Name: c.pick(['a', 'b', 'c']), Service }
@@ -254,5 +268,6 @@ export const DATA_SUBJECTS = {
   heartbeats,
   agentApi,
   drains,
+  failovers,
   queries,
 }

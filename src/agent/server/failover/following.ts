@@ -8,7 +8,7 @@ import { orphanWrites, type RowWrite, stateWrites } from '../../../core/failover
 import { FailoverTargets, HOLD_MS, type TargetsEffect, type TargetsInput } from '../../../core/failover/targets.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import { declarations } from '../../../core/store/sites/declarations.ts'
-import { declaredIn, ownerOfRow, servedTargets } from '../../../core/store/sites/failover.ts'
+import { declaredIn, hasFailovers, ownerOfRow, servedTargets } from '../../../core/store/sites/failover.ts'
 import type { Store } from '../../../core/store/store.ts'
 import { systemMetadata } from '../../../core/store/system-metadata.ts'
 import { type Driven, drive } from '../../../host/drive.ts'
@@ -116,8 +116,7 @@ export class Following {
       this.#driven.send({ kind: 'targets', datacenters: this.#order })
     }
     this.#cancelSurvey?.()
-    if (store.read((txn) => declarations(txn, 'failover')).length > 0)
-      this.#cancelSurvey = host.wake(host.now() + SURVEY_MS, () => this.#survey())
+    if (store.read(hasFailovers)) this.#cancelSurvey = host.wake(host.now() + SURVEY_MS, () => this.#survey())
   }
 
   #wantedTargets(): string[] {

@@ -8,6 +8,11 @@ import { systemMetadata } from '../../../core/store/system-metadata.ts'
 import { FAILOVER_STATE_PREFIX } from '../../../model/cluster/system-metadata.ts'
 import type { FailoverState } from '../../../model/sites/failover.ts'
 
+export const FAILOVER_GAUGES = {
+  'failover.active': '1 if lookups of a declared name get the instances of another datacenter. Only on the leader.',
+  'failover.target.reachable': '1 if lookups can fail over to the datacenter. Only on the leader.',
+}
+
 export function failoverGauges(txn: ReadTxn, targets: readonly string[]): CollectedGauges[] {
   const names = declarations(txn, 'failover').map(({ Service: service, Tags }): GaugeValue[] => {
     const stored = systemMetadata(txn, FAILOVER_STATE_PREFIX + fold(service))
@@ -19,18 +24,11 @@ export function failoverGauges(txn: ReadTxn, targets: readonly string[]): Collec
   })
   const served = servedTargets(txn)
   const reachable = targets.map((target) => ({ labels: { target }, value: Number(served.includes(target)) }))
-  return [
-    {
-      name: 'failover.active',
-      help: 'Whether lookups of the name get the instances of another datacenter.',
-      isPushed: true,
-      batches: names,
-    },
-    {
-      name: 'failover.target.reachable',
-      help: 'Whether lookups can fail over to the datacenter.',
-      isPushed: true,
-      batches: [reachable],
-    },
-  ]
+  const gauge = (name: keyof typeof FAILOVER_GAUGES, batches: GaugeValue[][]) => ({
+    name,
+    help: FAILOVER_GAUGES[name],
+    isPushed: true,
+    batches,
+  })
+  return [gauge('failover.active', names), gauge('failover.target.reachable', [reachable])]
 }

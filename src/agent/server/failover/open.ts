@@ -3,7 +3,7 @@ import { messageOf } from '../../../base/message-of.ts'
 import type { Registry } from '../../../base/metrics/metrics.ts'
 import type { Millis } from '../../../base/text/units.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
-import { kindPrefix } from '../../../core/store/sites/declarations.ts'
+import { hasFailovers } from '../../../core/store/sites/failover.ts'
 import type { Cancel } from '../../../host/host.ts'
 import { lazyModule } from '../../../host/process/descriptors.ts'
 import { FAILOVER_PREFIX } from '../../../model/cluster/system-metadata.ts'
@@ -15,10 +15,8 @@ const RETRY_MS: Millis = 1_000
 
 /** Rows that an earlier leader has left behind count too. */
 function isInUse(txn: ReadTxn): boolean {
-  return [kindPrefix('failover'), FAILOVER_PREFIX].some((prefix) => {
-    const [row] = txn.prefix('system-metadata', prefix)
-    return row !== undefined
-  })
+  const [row] = txn.prefix('system-metadata', FAILOVER_PREFIX)
+  return row !== undefined || hasFailovers(txn)
 }
 
 export function failoverDuty(deps: FollowingDeps, registry: Pick<Registry, 'addCollector'>): Duty {

@@ -95,6 +95,7 @@ export function permissionFixture(methods?: Partial<MethodTable>) {
   call('FederationState.Apply', { Op: 'upsert', State })
 
   apply(declareCommand('dc1', 'prefix', 'copied/', { Prefix: 'copied/', ID: 'declared', Secret: 'secret' }))
+  call('Failover.Set', { Service: 'web', Datacenters: [], Nearest: true, Tags: [] })
   call('KVS.RetentionApply', { Op: 'set', Rule: RETENTION })
   for (const Key of ['app/kept', 'app/gone']) call('KVS.Apply', { Op: 'set', DirEnt: anEntry({ Key }) })
   call('KVS.Apply', { Op: 'delete', DirEnt: anEntry({ Key: 'app/gone' }) })

@@ -73,6 +73,11 @@ function catalogWrites(ids: Ids): Requests {
       'an instance': drain({ Node: 'alpha', ServiceID: 'web', Force: true }),
     },
     'Drain.Stop': { 'of a node': { ID: ids.nodeDrain }, 'of a service': { ID: ids.serviceDrain } },
+    'Failover.Set': {
+      'a new one': { Service: 'db', Datacenters: [], Nearest: true, Tags: [] },
+      'a changed one': { Service: 'WEB', Datacenters: ['dc1'], Nearest: false, Tags: [] },
+    },
+    'Failover.Delete': { one: { Service: 'WEB' } },
   }
 }
 
@@ -114,6 +119,7 @@ function catalogReads(): Requests {
       'for an agent': { ...drains, Node: 'beta', ForAgent: true, lacking: ['service:read:cache', 'operator:read'] },
     },
     'Sites.Declarations': { all: {} },
+    'Failover.List': { all: {} },
     'Coordinate.ListNodes': { all: {} },
     'Coordinate.Node': { all: { Node: 'ALPHA' } },
     'Internal.NodeInfo': { all: { Node: 'alpha' } },

@@ -16,7 +16,7 @@ import type { ReadTxn, WriteTxn } from '../engine/rows.ts'
 import { collectRows } from '../engine/slices.ts'
 import { deleteTableIndex, raiseTableIndex } from '../engine/table-indexes.ts'
 import { exactKey, fold, serviceNamePrefix } from '../engine/tables.ts'
-import { declarations, findDeclaration, kindPrefix } from './declarations.ts'
+import { findDeclaration, kindPrefix } from './declarations.ts'
 
 /** Starts the keys of a target's instances of a service. Neither name has a space. */
 export const rowPrefix = (service: string, datacenter: string): string =>
@@ -84,7 +84,7 @@ export function failoverFor(txn: ReadTxn, service: string, tags: readonly string
 
 /** The last change of what `firstTarget` reads. A lookup's index is the higher of this and the service's. */
 export function targetsIndex(txn: ReadTxn, service: string): Index {
-  return Math.max(txn.tableIndex(rowsIndexKey(service)), txn.get('system-metadata', FAILOVER_TARGETS)?.ModifyIndex ?? 0)
+  return Math.max(txn.tableIndex(rowsIndexKey(service)), txn.tableIndex(FAILOVER_TARGETS))
 }
 
 /** The names of a declaration that have failed over, and the index of the local instances that this rests on. */
@@ -113,12 +113,17 @@ export function raiseFailoverIndexes(txn: WriteTxn, index: Index, key: string): 
   const declared = declaredIn(key)
   if (declared !== undefined) {
     raiseServiceIndex(txn, index, declared)
-    if (txn.tableIndex(rowsIndexKey(declared)) > 0) deleteTableIndex(txn, rowsIndexKey(declared))
+    deleteTableIndex(txn, rowsIndexKey(declared))
+    if (!hasFailovers(txn)) deleteTableIndex(txn, FAILOVER_TARGETS)
   } else if (key.startsWith(FAILOVER_ROW_PREFIX)) {
     const [service] = ownerOfRow(key)
     if (findDeclaration(txn, 'failover', service)) raiseTableIndex(txn, rowsIndexKey(service), index)
-  } else if (key === FAILOVER_TARGETS && txn.get('system-metadata', key) === undefined)
-    for (const { Service } of declarations(txn, 'failover')) raiseServiceIndex(txn, index, Service)
+  } else if (key === FAILOVER_TARGETS && hasFailovers(txn)) raiseTableIndex(txn, FAILOVER_TARGETS, index)
+}
+
+export function hasFailovers(txn: ReadTxn): boolean {
+  const [row] = txn.prefix('system-metadata', kindPrefix('failover'))
+  return row !== undefined
 }
 
 function raiseServiceIndex(txn: WriteTxn, index: Index, service: string): void {
