@@ -135,7 +135,7 @@ function authorityKeyId(keyId: Buffer | undefined): Buffer[] {
   return keyId === undefined ? [] : [extension('authorityKeyId', der(SEQUENCE, der(KEY_IDENTIFIER, keyId)))]
 }
 
-function subjectOf(commonName: string): Buffer {
+export function subjectOf(commonName: string): Buffer {
   const tag = /^[A-Za-z\d '()+,\-./:=?]*$/.test(commonName) ? PRINTABLE_STRING : UTF8_STRING
   return der(SEQUENCE, der(SET, der(SEQUENCE, objectId('commonName'), der(tag, Buffer.from(commonName)))))
 }

@@ -3,6 +3,7 @@ import type { KeyObject } from 'node:crypto'
 import { unpooled } from '../../base/bytes/unpooled.ts'
 import { BoundedCache } from '../../base/cache/bounded-cache.ts'
 import { pemBlocks } from '../../base/text/pem.ts'
+import { subjectOf } from './certificate.ts'
 import {
   bitBytesOf,
   countOf,
@@ -33,6 +34,8 @@ export interface CsrOptions {
   names: readonly AlternativeName[]
   /** Request a CA certificate. */
   authority: boolean
+  /** Without it, the subject is empty. */
+  commonName?: string
 }
 
 /** The buffers are DER. */
@@ -48,11 +51,11 @@ export interface CertificateRequest {
 const verified = new BoundedCache<CertificateRequest>({ entriesMax: 256 })
 
 /** @returns PEM */
-export async function makeCsr({ key, names, authority }: CsrOptions): Promise<string> {
+export async function makeCsr({ key, names, authority, commonName }: CsrOptions): Promise<string> {
   const extensions = [...(authority ? [basicConstraints(true)] : []), ...alternativeNames(names, true)]
   const attribute = der(SEQUENCE, objectId('extensionRequest'), der(SET, sequenceOf(extensions)))
   const attributes = sequenceOf(extensions.length === 0 ? [] : [attribute], ATTRIBUTES)
-  const info = der(SEQUENCE, integer(0n), der(SEQUENCE), spkiOf(key), attributes)
+  const info = der(SEQUENCE, integer(0n), commonName ? subjectOf(commonName) : der(SEQUENCE), spkiOf(key), attributes)
   const text = pem(PEM_TYPE, await signed(info, key))
   // If this process is the leader, it need not verify its own signature.
   verified.set(text, parseInfo(onlyValue(info, 'CSR')), text.length)

@@ -126,6 +126,7 @@ export async function crossSign(options: {
 export async function request(options: {
   names: AlternativeName[]
   authority: boolean
+  commonName?: string
   keyType: string
   keyBits: number
 }): Promise<{ request: string; privateKey: string }> {

@@ -13,6 +13,7 @@ import type { CertSigner } from '../../../host/x509/signer.ts'
 import type { CaKeyPair } from '../../../host/x509/types.ts'
 import { refused } from '../../../model/errors.ts'
 import type { CaConfiguration, CaProviderState } from '../../../model/mesh/connect-ca.ts'
+import { commonName } from './common-name.ts'
 import { NO_ROOT_KEY, type Provider } from './provider.ts'
 import type { CaState } from './state.ts'
 
@@ -113,7 +114,9 @@ export function builtInProvider(deps: BuiltInDeps, configuration: CaConfiguratio
       const names = [{ type: 'url', value: `spiffe://${trustDomainOf(clusterId)}` } as const]
       const { keyType, keyBits } = settings
       // The primary makes it a CA by itself, and Vault 1.21.2 refuses a CSR that asks to be one.
-      const csr = await signer.run('request', { names, authority: false, keyType, keyBits })
+      const request = { names, authority: false, keyType, keyBits }
+      // Consul's has no subject. Its leaf certificates then have no issuer, which RFC 5280 forbids and Java rejects.
+      const csr = await signer.run('request', { ...request, commonName: commonName('consul', clusterId, false) })
       const certificate = await sign(csr.request)
       // Save key and certificate together: storing the key before its CSR is signed could leave nothing to sign with.
       await save({ PrivateKey: csr.privateKey, IntermediateCert: certificate, RootCert: rootCertificate })

@@ -1,5 +1,6 @@
 /** The CA of a secondary datacenter issues valid chains through renewals, rotations and outages of the primary. */
 import assert from 'node:assert/strict'
+import { X509Certificate } from 'node:crypto'
 import { suite, test } from 'node:test'
 import { setImmediate as turn } from 'node:timers/promises'
 import { chainsTo, makeCaServer, until } from '../../../../test/support/vault-ca.ts'
@@ -29,6 +30,11 @@ async function federation() {
 }
 
 suite('the CA of a secondary datacenter', { timeout: 60_000 }, () => {
+  test('names the issuer of its leaf certificates, without which Java rejects them', async () => {
+    const { secondary } = await federation()
+    assert.match(new X509Certificate(await secondary.leaf()).issuer ?? '', /^CN=sec-\w{8}\.consul\.ca\.\w{8}\.consul$/)
+  })
+
   test('does not sign with an expired intermediate, and replaces it', async () => {
     const { secondary, advance, renew, signs } = await federation()
     advance(366)
