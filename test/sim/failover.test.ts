@@ -261,6 +261,21 @@ test('writes and calls follow the changes, not the size or number of the service
   })
 })
 
+test('a series of declarations does not make a distant target seem silent', () => {
+  const dc = new Sites()
+  dc.network.delay(dc.servers[0]!.ip, dc.dc2[0]!.ip, 150)
+  return withWeb(dc, async () => {
+    await dc.instance(LOCAL, 'critical')
+    await dc.declare('web', { Datacenters: ['dc2'] })
+    const watcher = dc.watch('web?passing')
+    for (let i = 0; i < 60; i++) {
+      await dc.put(`failover/other-${i}`, { Datacenters: ['dc2'] })
+      await dc.sleep(100)
+    }
+    assert.deepEqual(watcher.texts, [SECOND])
+  })
+})
+
 test('nearest follows the round-trip times', () => {
   const dc = new Sites()
   dc.network.delay(dc.servers[0]!.ip, dc.dc2[0]!.ip, 100)

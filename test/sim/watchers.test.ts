@@ -32,7 +32,7 @@ import { Subscriptions, TOPICS } from './watchers/subscriptions.ts'
 import { type Query, Watcher } from './watchers/watcher.ts'
 
 const FIRST_SEED = Number(process.env.PROCONSUL_WATCH_SEED ?? 1)
-const SEEDS = Number(process.env.PROCONSUL_WATCH_SEEDS ?? 104)
+const SEEDS = Number(process.env.PROCONSUL_WATCH_SEEDS ?? 117)
 const COMMANDS = 60
 const MANY = 5
 

@@ -21,6 +21,7 @@ export const HOLD_MS: Millis = 60_000
 /** The changes within this time share a call. */
 const PAUSE_MS: Millis = 100
 const RETRY_MS: Millis = 500
+const SKIPPED_RETRY_MS: Millis = 1_000
 /** How often the leader records that the served targets are current, for its successor. */
 export const VOUCH_MS: Millis = 60_000
 
@@ -52,8 +53,9 @@ interface Target {
   heldUntil: Instant
   /** When the next call begins, in place of any in flight; undefined while a reply is being stored. */
   callAt: Instant | undefined
-  /** Whether it may wait for a change. */
+  /** Whether it may wait for a change, and whether the one in flight does. */
   waits: boolean
+  isWaiting: boolean
 }
 
 const isServed = ({ phase }: Target) => phase === 'served' || phase === 'inherited'
@@ -88,8 +90,8 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
     else if (input.kind === 'redeclared') {
       for (const target of this.#targets.values()) {
         target.waits = false
-        if (target.callAt !== undefined && target.silentSince !== undefined && isServed(target))
-          target.callAt = Math.min(target.callAt, now + PAUSE_MS)
+        // Any other call must be left to finish, or a series of declarations would make the target seem silent.
+        if (target.isWaiting) target.callAt = Math.min(target.callAt!, now + PAUSE_MS)
       }
     } else if (input.kind !== 'tick') this.#onOutcome(now, input)
     for (const [datacenter, target] of this.#targets) this.#advance(now, datacenter, target)
@@ -121,7 +123,7 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
     const before = this.#targets
     const added = (datacenter: string): Target => {
       const phase = this.#inherited.includes(datacenter) ? 'inherited' : 'held'
-      return { phase, silentSince: undefined, heldUntil: now + HOLD_MS, callAt: now, waits: false }
+      return { phase, silentSince: undefined, heldUntil: now + HOLD_MS, callAt: now, waits: false, isWaiting: false }
     }
     this.#targets = new Map(datacenters.map((each) => [each, before.get(each) ?? added(each)]))
     this.#inherited = []
@@ -133,6 +135,7 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
   #onOutcome(now: Instant, input: Extract<TargetsInput, { datacenter: string }>): void {
     const target = this.#targets.get(input.datacenter)
     if (target === undefined) return
+    target.isWaiting = false
     if (input.kind === 'answered') {
       target.silentSince = target.callAt = undefined
       target.heldUntil = now + HOLD_MS
@@ -140,10 +143,10 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
       if (target.phase === 'empty') target.phase = 'held'
     } else if (input.kind === 'failed') {
       target.silentSince ??= now
-      target.callAt = now + RETRY_MS
+      target.callAt = now + (isServed(target) ? RETRY_MS : SKIPPED_RETRY_MS)
       target.waits = false
     } else {
-      target.callAt = input.isComplete ? now + PAUSE_MS : now
+      target.callAt = now + PAUSE_MS
       target.waits &&= input.isComplete
       if (input.isComplete && target.phase !== 'served') this.#enter(target, 'served')
     }
@@ -158,6 +161,7 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
     const { waits } = target
     target.silentSince ??= now
     target.callAt = now + (waits ? OVERDUE_MS : TIMEOUT_MS)
+    target.isWaiting = waits
     target.waits = false
     this.#effects.push({ kind: 'call', datacenter, waits })
   }

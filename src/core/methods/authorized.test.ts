@@ -367,9 +367,10 @@ suite('method permissions', () => {
 
   test('methods without permissions skip token resolution', () => {
     const open = stateMethods.filter((method) => all(METHOD_PERMISSIONS[method]).length === 0)
-    // The exchange is a write, which is authorized by its secret.
+    // The exchange is a write, which is authorized by its secret. So is each service of the updates.
     assert.deepEqual(open, [
       'ACL.OIDCAuthMethods',
+      'Failover.Updates',
       'ConnectCA.Roots',
       'Internal.EnabledGates',
       'Peering.ExchangeSecret',

@@ -97,7 +97,9 @@ test('a local token follows a failover, and sees what its own rules allow', { ti
     return JSON.stringify(answers).includes(target)
   })
   assert.match(JSON.stringify((await queryDns(client.ports.dns, target)).answers), /10\.1\.0\.1/)
-  assert.match(await cli(client, 'doctor web'), /web.service.consul has failed over to dc1/)
+  // Without agent:read, it asks the HTTP API instead of the agent's explanation.
+  for (const token of [MANAGEMENT, reader])
+    assert.match(await cli(client, 'doctor web', token), /web.service.consul has failed over to dc1/)
   await all.until('the history has it', async () =>
     /service web +failed over +to dc1/.test(await cli(client, 'history', reader)),
   )

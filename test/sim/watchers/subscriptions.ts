@@ -100,7 +100,10 @@ export class Subscriptions {
       for (const event of unframe(bytes)) mirror.receive(event)
       return true
     }
-    mirror.subscribe({ authorizer, since: 0 }, new Subscriber({ write, end: () => {} }, this.#scheduler))
+    // A change of the service's failover resets the subscription.
+    const subscribe = (): void =>
+      mirror.subscribe({ authorizer, since: 0 }, new Subscriber({ write, end: subscribe }, this.#scheduler))
+    subscribe()
     const order = new IndexOrder()
     let last = ''
     const subscription: Subscription = {
@@ -125,10 +128,13 @@ export class Subscriptions {
   }
 
   #healthMirror(topic: typeof SERVICE_HEALTH | typeof SERVICE_HEALTH_CONNECT, name: string, peer: string): Mirror {
-    const view = new View()
+    let view = new View()
     const args = { ServiceName: name, Connect: topic === SERVICE_HEALTH_CONNECT, PeerName: peer }
     return {
-      subscribe: (access, to) => this.#health.subscribe({ topic, service: name, peer }, access, to, 0),
+      subscribe: (access, to) => {
+        view = new View()
+        this.#health.subscribe({ topic, service: name, peer }, access, to, 0)
+      },
       receive: (event) => view.apply(decode(subscribeEvent, event)),
       index: () => view.index,
       received: () => view.instances.map(lineOf),

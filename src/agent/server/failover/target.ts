@@ -1,4 +1,5 @@
 /** The calls to one target, and the storing of their replies. core/failover/targets.ts decides when. */
+
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Slices } from '../../../base/slices.ts'
@@ -12,6 +13,7 @@ import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import type { Caller } from '../../../model/rpc.ts'
+import type { StoredDeclarations } from '../../../model/sites/declarations.ts'
 import type { FailoverUpdates, ServiceUpdate } from '../../../model/sites/failover.ts'
 import type { Writer } from './writer.ts'
 
@@ -74,11 +76,14 @@ export class Target {
     this.#stored.delete(fold(service))
   }
 
+  #declared(): StoredDeclarations['failover'][] {
+    const all = this.#deps.store.read((txn) => declarations(txn, 'failover'))
+    return all.filter((each) => isTargetOf(each, this.#datacenter))
+  }
+
   #ask(waits: boolean, signal: Cancellation): Promise<FailoverUpdates> {
-    const { store, caller } = this.#deps
-    const declared = store
-      .read((txn) => declarations(txn, 'failover'))
-      .filter((each) => isTargetOf(each, this.#datacenter))
+    const { caller } = this.#deps
+    const declared = this.#declared()
     const names = new Set(declared.map(({ Service }) => fold(Service)))
     for (const name of this.#stored.keys()) if (!names.has(name)) this.#stored.delete(name)
     const Services = declared.map(({ Service, Secret }) => ({
@@ -101,28 +106,26 @@ export class Target {
   async #store({ Index, Updates, Refused, HasMore }: FailoverUpdates): Promise<boolean> {
     this.#index = Index
     const updates = [...Updates, ...this.#abandon(Refused)]
-    if (updates.length === 0) return !HasMore
-    const outcome = { isComplete: !HasMore }
     try {
-      await this.#deps.writer.write((txn) => this.#plan(txn, updates, outcome))
+      if (updates.length > 0) await this.#deps.writer.write((txn) => this.#plan(txn, updates))
     } catch (error) {
       for (const { Service } of updates) this.forget(Service)
       throw error
     }
-    return outcome.isComplete
+    // A service may have been declared during the call, or have lost its rows.
+    const isKnown = (name: string) => this.#stored.has(fold(name)) || this.#refusedSince.has(name)
+    return !HasMore && this.#declared().every(({ Service }) => isKnown(Service))
   }
 
-  *#plan(txn: ReadTxn, updates: readonly ServiceUpdate[], outcome: { isComplete: boolean }): Slices<RowWrite[]> {
+  *#plan(txn: ReadTxn, updates: readonly ServiceUpdate[]): Slices<RowWrite[]> {
     const planned: RowWrite[][] = []
     for (const update of updates) {
       const { Service, Version, Index } = update
       if (!isTargetOf(findDeclaration(txn, 'failover', Service), this.#datacenter)) continue
       const writes = yield* updateWrites(txn, this.#datacenter, update)
-      if (writes === undefined) {
-        // The next call asks for all its instances.
-        this.forget(Service)
-        outcome.isComplete = false
-      } else {
+      // The next call then asks for all its instances.
+      if (writes === undefined) this.forget(Service)
+      else {
         this.#stored.set(fold(Service), { Version, Index })
         planned.push(writes)
       }

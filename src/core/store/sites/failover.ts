@@ -34,17 +34,23 @@ export function declaredIn(key: string): string | undefined {
 const rowsIndexKey = (service: string) => `proconsul-failover.${service}`
 
 /** Rows are immutable, so each is parsed once, and replies share the instance. */
-const parsed = new WeakMap<SystemMetadata, unknown>()
+const parsed = new WeakMap<SystemMetadata, CheckServiceNode>()
 
-function contentOf<T>(row: SystemMetadata): T {
-  if (!parsed.has(row)) parsed.set(row, JSON.parse(row.Value))
-  return parsed.get(row) as T
+function instanceIn(row: SystemMetadata): CheckServiceNode {
+  let instance = parsed.get(row)
+  if (instance === undefined) {
+    instance = JSON.parse(row.Value) as CheckServiceNode
+    // A node that was written by a transaction, or restored from another datacenter's snapshot, may name none or another.
+    instance.Node.Datacenter = ownerOfRow(row.Key)[1]
+    parsed.set(row, instance)
+  }
+  return instance
 }
 
 /** The datacenters whose instances may be served, nearest first. */
 export function servedTargets(txn: ReadTxn): readonly string[] {
   const row = txn.get('system-metadata', FAILOVER_TARGETS)
-  return row === undefined ? [] : contentOf<string[]>(row)
+  return row === undefined ? [] : JSON.parse(row.Value)
 }
 
 export function reachableTargets(txn: ReadTxn, { Nearest, Datacenters }: ServiceFailover): readonly string[] {
@@ -68,8 +74,8 @@ export function* firstTarget(
   const suits = (instance: CheckServiceNode) => hasTags(instance.Service, wanted) && isHealthy(instance, rule)
   for (const Datacenter of reachableTargets(txn, declared)) {
     const stored = txn.prefix('system-metadata', exactKey(rowPrefix(declared.Service, Datacenter)))
-    const rows = yield* collectRows(stored, (row) => suits(contentOf(row)))
-    if (rows.length > 0) return { Datacenter, Nodes: rows.map(contentOf<CheckServiceNode>) }
+    const rows = yield* collectRows(stored, (row) => suits(instanceIn(row)))
+    if (rows.length > 0) return { Datacenter, Nodes: rows.map(instanceIn) }
   }
   return undefined
 }

@@ -1,4 +1,5 @@
 /** Explains a DNS name from ordinary API reads, for an agent of Consul, which cannot explain it itself. */
+
 import { ApiError, type Consul, type DnsExplanation, type Reply } from '../../../api/index.ts'
 import { seededRandom } from '../../../base/random.ts'
 import { serveRequests } from '../../../base/requests.ts'
@@ -10,6 +11,7 @@ import type { Explaining, ExplainRequest, Reader, Resource, Scene } from '../../
 import { type Answer, DEFAULT_ZONE, resolve, type Zone } from '../../../core/dns/resolve.ts'
 import { DNS_LISTED_DEFAULT } from '../../../model/catalog/dns-explanation.ts'
 import { ConsulError } from '../../../model/errors.ts'
+import { hasHealthy } from '../../../model/sites/failover.ts'
 import { measureMessage } from '../../../wire/dns/dns.ts'
 import type { Finding, Unchecked } from '../finding.ts'
 import { differenceFinding, findingsOf } from './findings.ts'
@@ -153,7 +155,12 @@ async function read(
   if (method === 'Health.ServiceNodes' && !args.APIGateway) {
     const list = args.Connect ? health.connect : args.Ingress ? health.ingress : health.service
     const tags = args.TagFilter ? (args.ServiceTags ?? []) : undefined
-    return reply('Nodes', list(args.ServiceName, { ...options, tags, peer: PeerName }))
+    const local = await reply('Nodes', list(args.ServiceName, { ...options, tags, peer: PeerName }))
+    if (!args.Failover || hasHealthy(local.Nodes as never, args.Failover)) return local
+    const plain = { ...options, datacenter: undefined, tags, passing: true }
+    const { value: Nodes } = await health.service(args.ServiceName, plain)
+    const found = Nodes[0]?.Node.Datacenter
+    return found && found !== Datacenter ? { ...local, Nodes, Datacenter: found } : local
   }
   if (method === 'Catalog.NodeServices' && !PeerName) return reply('NodeServices', catalog.node(args.Node, options))
   if (method === 'Catalog.ListNodes') return reply('Nodes', catalog.nodes(options))
