@@ -1,10 +1,10 @@
 /** What a target sends, and the writes that a leader makes of it. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { aCheck, aRegistration, aService, makeCluster } from '../../../test/support/cluster.ts'
-import { drain } from '../../base/slices.ts'
-import { failoverError, type ServiceUpdate, UNLESS_HEALTHY } from '../../model/sites/failover.ts'
-import { declareCommand } from '../store/sites/declarations.ts'
+import { aCheck, aRegistration, aService, makeCluster } from '../../../../test/support/cluster.ts'
+import { drain } from '../../../base/slices.ts'
+import { failoverError, type ServiceUpdate, UNLESS_HEALTHY } from '../../../model/sites/failover.ts'
+import { declareCommand } from '../../store/sites/declarations.ts'
 import { orphanWrites, type RowWrite, updateWrites } from './rows.ts'
 
 const WEB = { Service: 'web', Datacenters: ['dc2'], Nearest: false, Tags: [] }

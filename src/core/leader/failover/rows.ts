@@ -2,19 +2,23 @@
  * The writes with which a leader keeps what failovers store in step with the targets and the declarations. Each is one
  * plain row of the system metadata, so that a server without the feature ends up with the same rows.
  */
-import { SliceCounter, type Slices } from '../../base/slices.ts'
-import type { Index } from '../../base/text/units.ts'
-import type { CheckServiceNode } from '../../model/catalog/health-methods.ts'
-import { FAILOVER_ROW_PREFIX, FAILOVER_STATE_PREFIX, type SystemMetadata } from '../../model/cluster/system-metadata.ts'
-import type { ServiceFailover } from '../../model/sites/declarations.ts'
-import type { FailoverState, ServiceUpdate } from '../../model/sites/failover.ts'
-import { serviceIndex } from '../store/catalog/service-indexes.ts'
-import type { ReadTxn } from '../store/engine/rows.ts'
-import { exactKey, fold, serviceKey, serviceNamePrefix } from '../store/engine/tables.ts'
-import { declarations, findDeclaration } from '../store/sites/declarations.ts'
-import { failedOverNames, ownerOfRow, rowPrefix, targetsIndex } from '../store/sites/failover.ts'
-import { hashText } from '../store/sites/failover-exports.ts'
-import { systemMetadata } from '../store/system-metadata.ts'
+import { SliceCounter, type Slices } from '../../../base/slices.ts'
+import type { Index } from '../../../base/text/units.ts'
+import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
+import {
+  FAILOVER_ROW_PREFIX,
+  FAILOVER_STATE_PREFIX,
+  type SystemMetadata,
+} from '../../../model/cluster/system-metadata.ts'
+import type { ServiceFailover } from '../../../model/sites/declarations.ts'
+import type { FailoverState, ServiceUpdate } from '../../../model/sites/failover.ts'
+import { serviceIndex } from '../../store/catalog/service-indexes.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import { exactKey, fold, serviceKey, serviceNamePrefix } from '../../store/engine/tables.ts'
+import { declarations, findDeclaration } from '../../store/sites/declarations.ts'
+import { failedOverNames, ownerOfRow, rowPrefix, targetsIndex } from '../../store/sites/failover.ts'
+import { hashText } from '../../store/sites/failover-exports.ts'
+import { systemMetadata } from '../../store/system-metadata.ts'
 
 /** Without a value, the row is deleted. */
 export type RowWrite = [key: string, value?: string]
