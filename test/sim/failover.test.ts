@@ -18,7 +18,7 @@ function withWeb(dc: Sites, script: () => Promise<void>): Promise<void> {
 }
 
 /** The simulator does not compress snapshots. */
-const storedKeys = async (dc: Sites) =>
+const storedKeys = async (dc: Sites): Promise<string[]> =>
   Buffer.from(await dc.snapshot(dc.servers[0]!))
     .toString('latin1')
     .match(/proconsul-failover[:-]\w*/g) ?? []
@@ -258,6 +258,21 @@ test('writes and calls follow the changes, not the size or number of the service
     await dc.sleep(500)
     assert.ok((await dc.lastIndex()) - last <= 2)
     assert.equal((await dc.health('web?passing')).text.split(' ').length, 38)
+  })
+})
+
+test('a series of declarations does not make a distant target seem silent', () => {
+  const dc = new Sites()
+  dc.network.delay(dc.servers[0]!.ip, dc.dc2[0]!.ip, 150)
+  return withWeb(dc, async () => {
+    await dc.instance(LOCAL, 'critical')
+    await dc.declare('web', { Datacenters: ['dc2'] })
+    const watcher = dc.watch('web?passing')
+    for (let i = 0; i < 60; i++) {
+      await dc.put(`failover/other-${i}`, { Datacenters: ['dc2'] })
+      await dc.sleep(100)
+    }
+    assert.deepEqual(watcher.texts, [SECOND])
   })
 })
 

@@ -7,8 +7,9 @@
  *   held:      skipped, but its rows are kept, so that its return costs no more than the changes since
  *   empty:     skipped, without rows
  */
-import type { Core, Tick } from '../../base/core.ts'
-import type { Instant, Millis } from '../../base/text/units.ts'
+import { assert } from '../../../base/assert.ts'
+import type { Core, Tick } from '../../../base/core.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
 
 /** How long a call waits for a change. Its reply is also the sign of life. */
 export const WAIT_MS: Millis = 1_500
@@ -21,6 +22,7 @@ export const HOLD_MS: Millis = 60_000
 /** The changes within this time share a call. */
 const PAUSE_MS: Millis = 100
 const RETRY_MS: Millis = 500
+const SKIPPED_RETRY_MS: Millis = 1_000
 /** How often the leader records that the served targets are current, for its successor. */
 export const VOUCH_MS: Millis = 60_000
 
@@ -52,8 +54,9 @@ interface Target {
   heldUntil: Instant
   /** When the next call begins, in place of any in flight; undefined while a reply is being stored. */
   callAt: Instant | undefined
-  /** Whether it may wait for a change. */
+  /** Whether it may wait for a change, and whether the one in flight does. */
   waits: boolean
+  isWaiting: boolean
 }
 
 const isServed = ({ phase }: Target) => phase === 'served' || phase === 'inherited'
@@ -75,10 +78,6 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
     return [...this.#targets].filter(([, target]) => isServed(target)).map(([datacenter]) => datacenter)
   }
 
-  phases(): [datacenter: string, phase: Phase][] {
-    return [...this.#targets].map(([datacenter, { phase }]) => [datacenter, phase])
-  }
-
   keepsRows(datacenter: string): boolean {
     return (this.#targets.get(datacenter)?.phase ?? 'empty') !== 'empty'
   }
@@ -88,8 +87,8 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
     else if (input.kind === 'redeclared') {
       for (const target of this.#targets.values()) {
         target.waits = false
-        if (target.callAt !== undefined && target.silentSince !== undefined && isServed(target))
-          target.callAt = Math.min(target.callAt, now + PAUSE_MS)
+        // Any other call must be left to finish, or a series of declarations would make the target seem silent.
+        if (target.isWaiting) target.callAt = Math.min(target.callAt!, now + PAUSE_MS)
       }
     } else if (input.kind !== 'tick') this.#onOutcome(now, input)
     for (const [datacenter, target] of this.#targets) this.#advance(now, datacenter, target)
@@ -106,14 +105,18 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
   wakeAt(): Instant | null {
     const times = [...this.#targets.values()].flatMap((target) => [target.callAt, this.#demotionAt(target)])
     if (this.#mayVouch()) times.push(this.#vouchAt)
-    const at = Math.min(...times.filter((time) => time !== undefined))
+    const at = times.reduce<Instant>((first, time) => Math.min(first, time ?? first), Number.POSITIVE_INFINITY)
     return Number.isFinite(at) ? at : null
   }
 
   check(): void {
-    for (const [datacenter, { phase, callAt, silentSince }] of this.#targets) {
-      if (callAt === undefined && (silentSince !== undefined || phase === 'empty'))
-        throw new Error(`the reply of ${datacenter} is being stored, although it is silent or has no rows`)
+    for (const { phase, callAt, silentSince, isWaiting } of this.#targets.values()) {
+      const isStoring = callAt === undefined
+      assert(
+        !isStoring || (silentSince === undefined && phase !== 'empty'),
+        'a target that has answered keeps its rows',
+      )
+      assert(!isWaiting || silentSince !== undefined, 'a call in flight counts as silence')
     }
   }
 
@@ -121,7 +124,7 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
     const before = this.#targets
     const added = (datacenter: string): Target => {
       const phase = this.#inherited.includes(datacenter) ? 'inherited' : 'held'
-      return { phase, silentSince: undefined, heldUntil: now + HOLD_MS, callAt: now, waits: false }
+      return { phase, silentSince: undefined, heldUntil: now + HOLD_MS, callAt: now, waits: false, isWaiting: false }
     }
     this.#targets = new Map(datacenters.map((each) => [each, before.get(each) ?? added(each)]))
     this.#inherited = []
@@ -133,6 +136,7 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
   #onOutcome(now: Instant, input: Extract<TargetsInput, { datacenter: string }>): void {
     const target = this.#targets.get(input.datacenter)
     if (target === undefined) return
+    target.isWaiting = false
     if (input.kind === 'answered') {
       target.silentSince = target.callAt = undefined
       target.heldUntil = now + HOLD_MS
@@ -140,10 +144,10 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
       if (target.phase === 'empty') target.phase = 'held'
     } else if (input.kind === 'failed') {
       target.silentSince ??= now
-      target.callAt = now + RETRY_MS
+      target.callAt = now + (isServed(target) ? RETRY_MS : SKIPPED_RETRY_MS)
       target.waits = false
     } else {
-      target.callAt = input.isComplete ? now + PAUSE_MS : now
+      target.callAt = now + PAUSE_MS
       target.waits &&= input.isComplete
       if (input.isComplete && target.phase !== 'served') this.#enter(target, 'served')
     }
@@ -158,6 +162,7 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
     const { waits } = target
     target.silentSince ??= now
     target.callAt = now + (waits ? OVERDUE_MS : TIMEOUT_MS)
+    target.isWaiting = waits
     target.waits = false
     this.#effects.push({ kind: 'call', datacenter, waits })
   }
