@@ -373,7 +373,7 @@ export const SERVER_DESCRIPTIONS = {
   },
   counter: {
     'kvs.replication.errors': 'Failed attempts to copy a replicated prefix.',
-    'kvs.replication.set_aside': 'Keys of a replicated prefix that a restore or a change of the primary has replaced.',
+    'kvs.replication.set_aside': 'Keys of a replicated prefix that were set aside before they were replaced.',
     'raft.set_aside.failed': "Failed attempts to set aside a state that conflicts with the leader's.",
     'raft.barrier': 'Raft barriers issued by a new leader.',
     'raft.replication.appendEntries.logs': 'Entries that a follower has received.',

@@ -63,8 +63,15 @@ async function list(io: Io, consul: Consul, only: string | undefined): Promise<v
     io.out(columnize([['Prefix', 'Datacenter', 'State', 'Lag'], ...cells]))
   }
   for (const note of rows.flatMap(notesOn)) io.out(`\n${note}`)
+  const declared = new Set(rows.filter(({ State }) => State === 'source').map(({ Prefix }) => Prefix))
   for (const [at, reply] of replies.entries()) {
-    if (reply.status === 'fulfilled') continue
+    if (reply.status === 'fulfilled') {
+      const missing = declared.difference(new Set(reply.value.value.map(({ Prefix }) => Prefix)))
+      const cause = 'If that lasts, check its link to the primary, and that its replication token has acl:write.'
+      for (const prefix of missing)
+        io.err(`Warning: ${escapeText(names[at]!)} does not have the declaration of ${showKey(prefix)} yet. ${cause}`)
+      continue
+    }
     const reason = reply.reason instanceof ApiError ? reply.reason.body.trim() : messageOf(reply.reason)
     io.err(escapeText(`Warning: cannot read the state in ${names[at]}: ${reason}`))
   }
@@ -85,7 +92,7 @@ function notesOn({ Prefix, datacenter, Source, Error: error, ConflictCount, Conf
   }
   for (const { Time, Count, Keys, Server, File } of SetAside) {
     const place = File && ` To read them, run "consul snapshot serve ${File}" on ${Server}.`
-    const heading = `${subject}: a restore or a new primary replaced ${counted(Count, 'key')} at ${Time}.${escapeText(place)}`
+    const heading = `${subject} had ${counted(Count, 'key')} replaced and set aside at ${Time}.${escapeText(place)}`
     notes.push(withKeys(heading, Keys.map(showKey), Count))
   }
   return notes

@@ -60,7 +60,7 @@ export function* readSpans(
   return contents
 }
 
-class Digester {
+export class Digester {
   readonly #hash: ReturnType<NewHash>
   bytes = 0
 
@@ -68,15 +68,20 @@ class Digester {
     this.#hash = newHash()
   }
 
-  add(entry: DirEntry): void {
+  add(entry: CopiedEntry): void {
     const key = kvKey(entry.Key)
     this.#hash.update(`${key.length},${entry.Value?.length ?? 0},${entry.Flags},${key}`)
     if (entry.Value !== null) this.#hash.update(entry.Value)
     this.bytes += entryBytes(entry)
   }
 
+  /** Call it once. */
+  digest(): string {
+    return this.#hash.digest('base64')
+  }
+
   finish({ From, To }: KeySpan): SpanDigest {
-    return { From, To, Digest: this.#hash.digest('base64'), Bytes: this.bytes }
+    return { From, To, Digest: this.digest(), Bytes: this.bytes }
   }
 }
 

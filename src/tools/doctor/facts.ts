@@ -10,6 +10,7 @@ import type {
   HistoryEvent,
   HistoryStatus,
   KeyringResponse,
+  KVReplication,
   LinkReport,
   Node,
   NodeService,
@@ -165,6 +166,7 @@ export interface Facts {
   /** The other datacenters, each with the error of a request to it, or "". */
   datacenters?: { name: string; error: string }[]
   policies?: { ID: string; Name: string; words: UnknownRuleWord[]; emptyNames?: EmptyNameRule[] }[]
+  copies?: KVReplication[]
   failing?: Failing
   autopilotSettings?: AutopilotConfiguration
   /** What the agent has, and what the catalog has for its node. */

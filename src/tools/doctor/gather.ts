@@ -20,6 +20,7 @@ import {
   readRegistered,
   readUpstreams,
 } from './gather-catalog.ts'
+import { readCopies } from './status/copies.ts'
 import { isDenial, isTimeout, Reads, readFailing } from './status/read.ts'
 
 /** The first contact, and then each of the two chains of reads, end within these times. */
@@ -186,6 +187,7 @@ async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads
   const isSecondary = Boolean(PrimaryDatacenter) && PrimaryDatacenter !== Datacenter
   const hasAcls = self?.DebugConfig.ACLsEnabled !== false
   const isEncrypted = self?.Stats.serf_lan?.encrypted !== 'false'
+  const copies = readCopies(consul, reads, options)
   const result = <T>({ value }: { value: T }) => value
   const autopilotSettings = reads.attempt("autopilot's settings", 'operator:read', operator.autopilot(options))
   const [autopilot, replicas, backups, keyring, roots, peerings, replication, datacenters, policies, failing, history] =
@@ -207,6 +209,7 @@ async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads
   return {
     autopilot,
     autopilotSettings: await autopilotSettings,
+    copies: await copies,
     replicas,
     backups,
     keyring,

@@ -6,19 +6,25 @@ import { COPY_BYTES_MAX } from '../../../base/limits/table.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Slices } from '../../../base/slices.ts'
 import type { Index, Instant, Millis } from '../../../base/text/units.ts'
-import { continues, NO_POSITION, newRecord } from '../../../core/kv-replication/lineage.ts'
+import { continues, hasOwnWrites, NO_POSITION, newRecord } from '../../../core/kv-replication/lineage.ts'
 import { CopyPlan, findHeldKeys, type OwnKeys, releaseCommands } from '../../../core/kv-replication/plan.ts'
-import { coversPrefix, differingSpans } from '../../../core/kv-replication/spans.ts'
+import { coversPrefix, Digester, differingSpans } from '../../../core/kv-replication/spans.ts'
 import { lagOf, type Progress, recentSetAside } from '../../../core/kv-replication/status.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import { kvKey } from '../../../core/store/engine/tables.ts'
-import { type CopyRecord, copyRecord, declaredAt, recordCommand } from '../../../core/store/sites/copies.ts'
+import {
+  type CopyRecord,
+  copyRecord,
+  declaredAt,
+  recordCommand,
+  type StoredRecord,
+} from '../../../core/store/sites/copies.ts'
 import type { Cancel } from '../../../host/host.ts'
 import { sleep } from '../../../host/sleep.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError, refused } from '../../../model/errors.ts'
-import type { KVRestoreCommand } from '../../../model/kv/history.ts'
+import type { RestoreOp } from '../../../model/kv/history.ts'
 import type { StoredDeclarations } from '../../../model/sites/declarations.ts'
 import {
   type KVPullReply,
@@ -47,11 +53,15 @@ const CHANGED = 'the keys here have changed during the comparison'
 class TransientError extends Error {}
 
 /** The writes that take the copy to one state of the source. */
-interface Step {
-  position: SourcePosition
-  writes: KVRestoreCommand
-  /** Set if the source has lost what these keys hold. */
-  lost?: OwnKeys | undefined
+class Writes {
+  readonly encoder = new RestoreEncoder()
+  readonly written = new Digester(newHash)
+
+  readonly add = (op: RestoreOp): void => {
+    this.encoder.add(op)
+    if (op.Verb === 'cas') this.written.add(op.DirEnt)
+    if (this.encoder.bytes > COPY_BYTES_MAX) throw refused(TOO_LARGE)
+  }
 }
 
 export class Copier {
@@ -170,9 +180,9 @@ export class Copier {
     if (reply.MustCompare) return this.#compare()
     this.#requireReply(reply.Epoch === this.#position.Epoch && reply.Index >= this.#position.Index)
     if (isNews) {
-      const encoder = new RestoreEncoder()
-      await this.#onSnapshot((rows) => this.#inSlices(this.#planOn(rows, encoder).add(reply.Contents)))
-      await this.#commit({ position: positionOf(reply), writes: encoder.finish(this.#prefix) })
+      const writes = new Writes()
+      await this.#onSnapshot((rows) => this.#inSlices(new CopyPlan(rows, this.#prefix, writes.add).add(reply.Contents)))
+      await this.#commit(positionOf(reply), writes)
     }
     progress.freshAt = receivedAt
   }
@@ -188,9 +198,9 @@ export class Copier {
       this.#requireReply(source.Epoch !== '' && coversPrefix(this.#prefix, source.Digests))
       const record = this.#record()!
       const isFirst = record.Stage === 'waiting'
-      const encoder = new RestoreEncoder()
+      const writes = new Writes()
       const comparedAt = raft.store.applied
-      const replaced = await this.#onSnapshot((rows) => this.#fetchDifferences(rows, source, isFirst, encoder))
+      const replaced = await this.#onSnapshot((rows) => this.#fetchDifferences(rows, source, isFirst, writes))
       const position = positionOf(source)
       this.#comparedAt = comparedAt
       if (isFirst && replaced.count > 0) {
@@ -206,8 +216,8 @@ export class Copier {
       progress.conflicts = undefined
       // Only a copy may follow changes.
       this.#position = NO_POSITION
-      const lost = replaced.count > 0 && !continues(source, record) ? replaced : undefined
-      await this.#commit({ position, writes: encoder.finish(this.#prefix), lost })
+      const isLoss = replaced.count > 0 && (!continues(source, record) || (await this.#hasOwnWrites(record)))
+      await this.#commit(position, writes, isLoss ? replaced : undefined)
       progress.freshAt = startedAt
       progress.isConfirmed = true
     } finally {
@@ -216,8 +226,8 @@ export class Copier {
   }
 
   /** @returns the keys that the writes replace. For a first copy, also those that are locked or expire */
-  async #fetchDifferences(rows: ReadTxn, source: KVPullReply, isFirst: boolean, encoder: RestoreEncoder) {
-    const plan = this.#planOn(rows, encoder)
+  async #fetchDifferences(rows: ReadTxn, source: KVPullReply, isFirst: boolean, writes: Writes) {
+    const plan = new CopyPlan(rows, this.#prefix, writes.add)
     const differences = await this.#inSlices(differingSpans(rows, this.#prefix, source.Digests, newHash))
     if (differences.reduce((sum, { missingBytes }) => sum + missingBytes, 0) > COPY_BYTES_MAX) throw refused(TOO_LARGE)
     if (isFirst) await this.#inSlices(findHeldKeys(rows, this.#prefix, plan.replaced))
@@ -233,26 +243,26 @@ export class Copier {
     return plan.replaced
   }
 
-  #planOn(rows: ReadTxn, encoder: RestoreEncoder): CopyPlan {
-    return new CopyPlan(rows, this.#prefix, (op) => {
-      encoder.add(op)
-      if (encoder.bytes > COPY_BYTES_MAX) throw refused(TOO_LARGE)
-    })
+  #hasOwnWrites(record: StoredRecord): Promise<boolean> {
+    return this.#onSnapshot((rows) => this.#inSlices(hasOwnWrites(rows, this.#prefix, record, newHash)))
   }
 
-  async #commit({ position, writes, lost }: Step): Promise<void> {
+  /** @param lost the keys that it replaces, if the source may never have had their values, or has lost them */
+  async #commit(position: SourcePosition, { encoder, written }: Writes, lost?: OwnKeys): Promise<void> {
     const { host, raft, log } = this.#deps
-    const before = this.#record()!
+    const [before, writes, Written] = [this.#record()!, encoder.finish(this.#prefix), written.digest()]
     const isComplete = before.Stage === 'complete' || before.Stage === 'source'
     const setAside = lost && (await this.#setAside(lost))
     const SetAside = [...(setAside ? [setAside] : []), ...recentSetAside(before, host.date())].slice(
       0,
       SET_ASIDE_LISTED,
     )
-    const record: CopyRecord = { ...before, Stage: 'complete', Position: position, Ancestors: [], SetAside }
+    const record: CopyRecord = { ...before, Stage: 'complete', Position: position, Written, Ancestors: [], SetAside }
     // The removal of the declaration must not admit a write that these commands then overwrite.
     await raft.copyGuard!.holding(this.#prefix, async () => {
       if (before.Stage === 'waiting') await this.#drainWrites()
+      // A new leader that finds nothing new writes nothing.
+      if (before.Stage === 'complete' && writes.Count === 0 && isSamePosition(before.Position, position)) return
       await this.#store(isComplete ? record : { ...record, Stage: 'claimed' })
       const stamp = { time: Math.floor(host.date()), accessor: '' }
       if (writes.Count > 0) await this.#propose({ type: 'KVRestore', body: writes, stamp })
@@ -277,22 +287,19 @@ export class Copier {
       throw refused(`cannot set aside the keys that the primary datacenter no longer has: ${messageOf(error)}`)
     })
     const fields = { prefix, keys: count, first: listed[0]?.Key, file: File }
-    log.warn('replacing keys after a restore or a change of the primary datacenter, and setting them aside', fields)
+    log.warn('setting aside keys of a copy that the primary datacenter has lost or never had', fields)
     host.metrics.counter('kvs.replication.set_aside', { prefix }).add(count)
     const Time = new Date(host.date()).toISOString()
     return { Time, Count: count, Keys: listed.map(({ Key }) => Key), Server: File && config.nodeName, File }
   }
 
-  #record(): CopyRecord | undefined {
+  #record(): StoredRecord | undefined {
     this.#requireRunning()
     return this.#deps.raft.store.read((txn) => copyRecord(txn, this.#prefix))
   }
 
-  async #store(record: CopyRecord): Promise<void> {
-    const { Stage, Position } = this.#record() ?? {}
-    if (Stage === record.Stage && Position?.Epoch === record.Position.Epoch && Position.Index === record.Position.Index)
-      return
-    await this.#propose(recordCommand(this.#deps.config.datacenter, this.#prefix, record))
+  #store(record: CopyRecord): Promise<void> {
+    return this.#propose(recordCommand(this.#deps.config.datacenter, this.#prefix, record))
   }
 
   async #propose(command: Command): Promise<void> {
@@ -348,3 +355,4 @@ export class Copier {
 }
 
 const positionOf = ({ Epoch, Index }: SourcePosition): SourcePosition => ({ Epoch, Index })
+const isSamePosition = (a: SourcePosition, b: SourcePosition) => a.Epoch === b.Epoch && a.Index === b.Index

@@ -17,6 +17,8 @@ export interface CopyRecord {
   Stage: 'waiting' | 'claimed' | 'complete' | 'source'
   /** Of a copy: it is stored before the keys, so they are never ahead of it. Of a source: the start of its epoch. */
   Position: SourcePosition
+  /** Of a copy: the digest of the entries that the command after this record writes. */
+  Written: string
   /** Of a source: the last positions of its earlier epochs, newest first. */
   Ancestors: SourcePosition[]
   /** Newest first. */
@@ -29,7 +31,9 @@ const rowAt = (txn: ReadTxn, key: string) => txn.get('system-metadata', exactKey
 export const declaredAt = (txn: ReadTxn, prefix: string): Index | undefined =>
   rowAt(txn, kindPrefix('prefix') + prefix)?.ModifyIndex
 
-export function copyRecord(txn: ReadTxn, prefix: string): (CopyRecord & { ModifyIndex: Index }) | undefined {
+export type StoredRecord = CopyRecord & { ModifyIndex: Index }
+
+export function copyRecord(txn: ReadTxn, prefix: string): StoredRecord | undefined {
   const row = rowAt(txn, COPY_PREFIX + prefix)
   const record = row && { ...(JSON.parse(row.Value) as CopyRecord), ModifyIndex: row.ModifyIndex }
   return record?.DeclaredAt === declaredAt(txn, prefix) ? record : undefined

@@ -4,6 +4,7 @@ import type { Severity } from '../finding.ts'
 import * as catalog from './catalog.ts'
 import * as clusters from './clusters.ts'
 import { stoppedSync } from './containers.ts'
+import { replicatedKeys } from './copies.ts'
 import * as datacenter from './datacenter.ts'
 import * as denials from './denials.ts'
 import * as files from './files.ts'
@@ -92,6 +93,7 @@ const CHECKS: readonly Check[] = [
   tokens.replicationTokens,
   datacenter.aclReplication,
   datacenter.peerings,
+  replicatedKeys,
   datacenter.rotation,
   datacenter.gossipKeys,
   datacenter.backups,

@@ -8,6 +8,7 @@ import { counted, escapeText } from '../../../cli/kv/display.ts'
 import type { Paint } from '../../../cli/paint.ts'
 import { oneLine } from '../finding.ts'
 import { listOf, relativeTime } from '../wording.ts'
+import { describeCopies, severityOfCopies } from './copies.ts'
 import type { FailedCheck, Status } from './status.ts'
 import { describeReleases } from './versions.ts'
 
@@ -31,6 +32,7 @@ export function formatStatus(status: Status, nowMs: number, paint: Paint): strin
     serversRow(status, nowMs),
     ...healthRows(status, nowMs),
     unsyncedRow(status),
+    copiesRow(status, nowMs),
     ...upkeepRows(status, nowMs),
     clusterRow(status),
   ].flatMap(linesOf)
@@ -133,6 +135,12 @@ function healthRows(status: Status, nowMs: number): Row[] {
 
 function unsyncedRow({ Unsynced }: Status): Row | undefined {
   return Unsynced && ['Cannot sync', 'warning', listOf(Unsynced)]
+}
+
+function copiesRow({ ReplicatedKeys }: Status, nowMs: number): Row | undefined {
+  if (ReplicatedKeys === undefined) return undefined
+  const [text, details] = describeCopies(ReplicatedKeys, nowMs)
+  return ['Replicated', severityOfCopies(ReplicatedKeys, nowMs), text, firstOf(details, 2)]
 }
 
 function upkeepRows(

@@ -3,7 +3,14 @@
  */
 
 import type { AutopilotState } from '../../../api/endpoints/operator.ts'
-import { type AgentMember, ApiError, type Consul, type MissingServer, type ReadOptions } from '../../../api/index.ts'
+import {
+  type AgentMember,
+  ApiError,
+  type Consul,
+  type KVReplication,
+  type MissingServer,
+  type ReadOptions,
+} from '../../../api/index.ts'
 import {
   assessQuorum,
   lastBackupTime,
@@ -23,6 +30,7 @@ import { isAlive, isServer } from '../facts.ts'
 import type { Unchecked } from '../finding.ts'
 import { readSelf } from '../gather.ts'
 import { type Peer, type PeerState, pairPeers, peersOf } from '../peers.ts'
+import { readCopies, severityOfCopies } from './copies.ts'
 import { type NextExpiry, readNextExpiry } from './expiry.ts'
 import { readFaults, type ServerFault } from './faults.ts'
 import { type Failing, isTimeout, Reads, readFailing } from './read.ts'
@@ -69,6 +77,8 @@ export interface Status {
   Drains?: { Node: string; ServiceID: string; Since?: string | undefined; DrainID?: string }[]
   /** The agents that say by gossip that they cannot sync. Absent if there is none, and for another datacenter. */
   Unsynced?: string[]
+  /** Absent if no KV prefix is replicated. */
+  ReplicatedKeys?: KVReplication[]
   Certificate?: NextExpiry | undefined
   /** `Time` is "" if no backup has succeeded. Absent if none are scheduled. */
   Backup?: { Status: Severity; Time: string; Error: string }
@@ -106,6 +116,7 @@ async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): P
   const ofLeader = <T>(subject: string, permission: string, read: () => Promise<T>) =>
     leader === '' ? undefined : reads.attempt(subject, permission, read())
   if (leader === '') reads.skipped('current health and peerings', 'there is no leader, so the catalog is not updated')
+  const readingCopies = leader === '' ? undefined : readCopies(consul, reads, options)
   const brief = isLocal
     ? reads.attempt("the agents' certificates", 'agent:read', consul.agent.diagnostics({ ...stale, brief: true }))
     : undefined
@@ -134,6 +145,7 @@ async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): P
     Different.length > 0 ? 'critical' : isSingleByChoice ? 'passing' : quorum.verdict,
     outsiders.length + faults.length > 0 ? 'warning' : 'passing',
   ])
+  const copies = await readingCopies
   const backupStatuses = backups?.value ?? []
   const status = {
     Leader: autopilot?.Servers[autopilot.Leader]?.Name ?? leader,
@@ -142,6 +154,7 @@ async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): P
     ...(peers && members.length > 0 && { Servers: serversByGossip(peers, members) }),
     ...(failing && failuresOf(failing)),
     ...(failing?.isWhole === false && { IsTruncated: true as const }),
+    ...(copies && { ReplicatedKeys: copies }),
     Certificate: certificate,
     ...(backupStatuses.length > 0 && {
       Backup: {
@@ -158,6 +171,7 @@ async function readOfServers(consul: Consul, isLocal: boolean, nowMs: number): P
   const verdict = worstVerdict([
     serversVerdict,
     failing === undefined ? 'unchecked' : failing.verdict,
+    severityOfCopies(copies, nowMs),
     failing?.isComplete ? 'passing' : 'unchecked',
     certificate?.Status ?? 'passing',
     status.Backup?.Status ?? 'passing',
