@@ -32,6 +32,8 @@ const SUBJECTS = (
   ] as const
 ).map(([title, pattern]) => ({ title, pattern }))
 
+const MACHINE_PAGE = 'process-metrics.md'
+
 export interface Metric {
   /** Without the prefix. A part in capitals is variable. */
   name: string
@@ -71,11 +73,21 @@ function unitOf({ name, kind, help }: Omit<Metric, 'unit' | 'labels'>): string {
 }
 
 export function metricPages(): Page[] {
-  const subjects = grouped(SUBJECTS, documentedMetrics(), ({ name }) => name, 'scripts/reference/metrics.ts')
+  const all = grouped(SUBJECTS, documentedMetrics(), ({ name }) => name, 'scripts/reference/metrics.ts')
+  const isOfMachine = ([{ title }]: (typeof all)[number]) => title === 'Process' || title === 'Host'
+  const subjects = all.filter((subject) => !isOfMachine(subject))
   const legacy = ALL.flatMap((each) => Object.values(each).flatMap(Object.keys)).filter((name) =>
     /^consul\./.test(name),
   )
   const row = ({ name, kind, unit, labels, help }: Metric) => [code(name), kind, unit, codes(labels), escaped(help)]
+  const section = ([{ title }, members]: (typeof all)[number]) => [
+    `## ${title}`,
+    title === 'Host' ? 'Reported only with `telemetry.enable_host_metrics`.' : '',
+    title === 'Service health'
+      ? 'Reported only by the leader, with [`proconsul.health_metrics`](telemetry.md#service-health).'
+      : '',
+    table(['name', 'type', 'unit', 'labels', 'meaning'], members.map(row)),
+  ]
   return [
     page('metrics.md', 'Metrics', [
       'Every metric, without the prefix `consul.`; [telemetry](telemetry.md) says how to collect them. In Prometheus, dots and dashes become ' +
@@ -92,19 +104,18 @@ export function metricPages(): Page[] {
           ],
         ],
       ),
-      subjects.map(([{ title }]) => `[${title}](#${anchor(title)})`).join(' · '),
-      ...subjects.flatMap(([{ title }, members]) => [
-        `## ${title}`,
-        title === 'Host' ? 'Reported only with `telemetry.enable_host_metrics`.' : '',
-        title === 'Service health'
-          ? 'Reported only by the leader, with [`proconsul.health_metrics`](telemetry.md#service-health).'
-          : '',
-        table(['name', 'type', 'unit', 'labels', 'meaning'], members.map(row)),
-      ]),
+      all
+        .map((each) => `[${each[0].title}](${isOfMachine(each) ? MACHINE_PAGE : ''}#${anchor(each[0].title)})`)
+        .join(' · '),
+      ...subjects.flatMap(section),
       '## Legacy names',
       'For older dashboards, these are also reported with the prefix twice, as in `consul.consul.state.nodes`: ' +
         `${codes(legacy.map((name) => name.slice('consul.'.length)).sort())}, and the cache metrics by type. ` +
         "The metrics `raft.replication.*` are also reported with the follower's ID as the last part of the name.",
+    ]),
+    page(MACHINE_PAGE, 'Metrics of the process and the host', [
+      '[Metrics](metrics.md) has all others, and explains the names and types.',
+      ...all.filter(isOfMachine).flatMap(section),
     ]),
   ]
 }

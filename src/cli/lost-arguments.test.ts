@@ -38,6 +38,7 @@ for (const [line, message] of [
   ['kv delete -recurse', /Missing PREFIX argument\. For the whole store, use \//],
   ["kv delete -recurse ''", /Missing PREFIX/],
   ["kv purge -recurse ''", /Missing PREFIX/],
+  ["kv replicate -remove ''", /Missing PREFIX/],
   ["kv restore -at=1 -recurse ''", /Missing PREFIX/],
   ["kv retention -delete ''", /Missing PREFIX/],
   ['kv retention -versions=1', /Missing PREFIX/],

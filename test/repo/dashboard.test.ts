@@ -17,7 +17,9 @@ test('the panels fill one screen, and do not overlap', () => {
 })
 
 test('every query reads documented metrics, of the chosen cluster only', () => {
-  const rows = readPage('docs/reference/metrics.md').matchAll(/^\| `([^`]+)` \|/gm)
+  const rows = (readPage('docs/reference/metrics.md') + readPage('docs/reference/process-metrics.md')).matchAll(
+    /^\| `([^`]+)` \|/gm,
+  )
   const documented = new Set(Array.from(rows, ([, name]) => name!.replaceAll(/[.-]/g, '_')))
   for (const { expr } of DASHBOARD.panels.flatMap(({ targets }) => targets))
     for (const [, name, selector] of expr.matchAll(/\b((?:consul|process)_\w+)(\{cluster="\$cluster")?/g)) {

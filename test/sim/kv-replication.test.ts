@@ -31,6 +31,10 @@ test('a copy follows within a second, refuses every write, and is ordinary once 
     await lock(sites, dc1, 'config/locked', 'held')
     await sites.must(dc1, 'PUT /v1/kv/config/brief?expire-after=20s', 'soon')
     await sites.declare(dc2)
+    for (const Secret of ['', 'guessed']) {
+      const pull = { Step: 'digests', Prefix: PREFIX, Secret, For: 'dc2', Epoch: '', Index: 0, Span: 0 } as const
+      await assert.rejects(dc2.call('KVReplication.Pull', { ...pull, Datacenter: 'dc1' }), /not have this declaration/)
+    }
     assert.deepEqual(await sites.reaches(dc2, 'current'), { ...(await sites.reaches(dc1, 'source')), State: 'current' })
     const { Entries } = await dc2.call('KVS.List', { Key: PREFIX })
     assert.deepEqual(

@@ -49,7 +49,7 @@ export const FURTHER_METRICS: Descriptions = {
 export const UNITS: readonly (readonly [RegExp, string])[] = [
   [/^agentless\.deregistration_paused$|^agent\.unsynced$/, '0 or 1'],
   [/_ns$/, 'ns'],
-  [/-ms$/, 'ms'],
+  [/-ms$|^kvs\.replication\.lag$/, 'ms'],
   [/[._]expiry$|^backup\.age|^host\.uptime|_seconds/, 'seconds'],
   [/^host\.cpu|_percent$/, 'percent'],
   [/[._]bytes$|^host\.(disk|memory)|^memberlist\.(size|(tcp|udp)\.(sent|received))|^serf\.msgs/, 'bytes'],
@@ -73,6 +73,7 @@ export const LABELS: readonly (readonly [RegExp, readonly string[]])[] = [
   [/^(catalog|health)\.\w+\.(query|not-found)/, ['service']],
   [/^(client\.(api|rpc\.error)\.|dns\.(domain|ptr)_query)/, ['node']],
   [/^autopilot\.server_problem/, ['server', 'problem']],
+  [/^kvs\.replication\./, ['prefix']],
   [/^replica\.differs/, ['server', 'table']],
   [/^client\.rpc\.(attempt_)?failed/, ['server']],
   [/^fsm\.(?!persist|register|deregister|txn|autopilot|coordinate)/, ['op']],

@@ -351,7 +351,7 @@ export const SERVER_DESCRIPTIONS = {
     'backup.failures': 'Consecutive scheduled backups with an error, by source.',
     'kvs.replication.conflicts': 'Keys that keep a replicated prefix from being copied, on a secondary’s leader.',
     'kvs.replication.lag':
-      'Milliseconds for which a replicated prefix is not known to equal the primary’s, on a secondary’s leader.',
+      'Time for which a replicated prefix is not known to equal the primary’s, on a secondary’s leader.',
     'notify.failing_seconds': 'On the leader: seconds for which all messages have failed, by destination.',
     'notify.pending': 'On the leader: notifications that wait in memory to be sent, by destination.',
     'replica.differs':

@@ -63,6 +63,11 @@ export function readsAnyKey(authorizer: Authorizer, prefix: string): boolean {
   return authorizer.all || anyDecisionIs(true, untracked(authorizer), prefix)
 }
 
+/** Whether the rules grant read access to every key with the prefix, existing or not. */
+export function readsAllKeys(authorizer: Authorizer, prefix: string): boolean {
+  return authorizer.all || !anyDecisionIs(false, authorizer, prefix)
+}
+
 function anyDecisionIs(wanted: boolean, authorizer: Authorizer, prefix: string): boolean {
   if (authorizer.allowed('key', 'read', prefix) === wanted) return true
   const { rules } = untracked(authorizer)

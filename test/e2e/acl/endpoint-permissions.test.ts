@@ -199,6 +199,7 @@ suite('endpoint permissions', () => {
     }
     await manage('PUT', '/v1/agent/check/register', { Name: NAME, TTL: '1h', ServiceID: NAME })
     await manage('PUT', `/v1/kv/${NAME}`, 'v')
+    await manage('PUT', `/v1/kv-replication/${NAME}`)
     await manage('PUT', '/v1/config', entry)
     await manage('PUT', '/v1/config', { Kind: 'terminating-gateway', Name: GATE, Services: [{ Name: NAME }] })
     const Listeners = [{ Port: 3, Protocol: 'http', Services: [{ Name: NAME }] }]

@@ -78,6 +78,8 @@ test('a conflict is reported to those who may know, and ends when its key is del
     await tokenWith('keyring = "read"'),
   ]
   await all.until('the tokens are replicated', async () => (await stateInDc2(stranger)) === undefined)
+  const { headers } = await dc2.request('GET', '/v1/kv-replications', undefined, stranger)
+  assert.equal(headers['x-consul-results-filtered-by-acls'], 'true')
   const { ConflictCount, Conflicts } = (await stateInDc2(reader))!
   assert.deepEqual([ConflictCount, Conflicts], [1, []])
   assert.match(

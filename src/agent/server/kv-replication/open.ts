@@ -6,6 +6,7 @@ import { recordedPrefixes } from '../../../core/store/sites/copies.ts'
 import { declarations } from '../../../core/store/sites/declarations.ts'
 import { systemMetadataIndex } from '../../../core/store/system-metadata.ts'
 import { lazyModule } from '../../../host/process/descriptors.ts'
+import { isAuthenticated } from '../../../model/acl/acl.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Authorize } from '../../acl/resolved-token.ts'
 import type { ServerFeature } from '../../dispatch/server-feature.ts'
@@ -64,7 +65,14 @@ export function openKvReplication(
       async 'KVReplication.List'({ Token }) {
         const authorizer = await authorize(Token)
         const Replications = isUsed() ? (await update()).list(authorizer) : []
-        return { Index: Math.max(1, store.read(systemMetadataIndex)), LastContact: 0, KnownLeader: true, Replications }
+        const isFiltered = Replications.length < store.read((txn) => declarations(txn, 'prefix')).length
+        return {
+          Index: Math.max(1, store.read(systemMetadataIndex)),
+          LastContact: 0,
+          KnownLeader: true,
+          ...(isFiltered && isAuthenticated(Token) && { ResultsFilteredByACLs: true }),
+          Replications,
+        }
       },
       async 'KVReplication.Pull'(args, context) {
         if (tenure === undefined) throw new ConsulError('no-leader')

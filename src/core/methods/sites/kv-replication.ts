@@ -4,7 +4,7 @@ import { REPLICATED_PREFIXES_MAX } from '../../../base/limits/table.ts'
 import { callerError } from '../../../model/errors.ts'
 import { overlap, replicatedPrefixError } from '../../../model/sites/kv-replication.ts'
 import { denied } from '../../acl/denied.ts'
-import { readableKeys } from '../../acl/readable-keys.ts'
+import { readsAllKeys } from '../../acl/readable-keys.ts'
 import { declarations, declareCommand, findDeclaration, removeCommand } from '../../store/sites/declarations.ts'
 import { refused, requirePermission } from '../errors.ts'
 import type { MethodTable } from '../table.ts'
@@ -23,7 +23,7 @@ export const kvReplicationMethods = {
       const error = replicatedPrefixError(Prefix)
       if (error !== undefined) throw refused(error)
       // The local tokens of other datacenters can read the copies.
-      if (readableKeys(authorizer, Prefix) !== undefined) throw denied(authorizer, 'key', 'read', Prefix)
+      if (!readsAllKeys(authorizer, Prefix)) throw denied(authorizer, 'key', 'read', Prefix)
       // Another write of the row would start every copy anew (`declaredAt`).
       if (isDeclared) return { response: true }
       const declared = declarations(txn, 'prefix')

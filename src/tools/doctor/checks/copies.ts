@@ -3,6 +3,7 @@ import { showKey } from '../../../cli/kv/display.ts'
 import { CONFLICT_REASONS } from '../../../cli/kv/replication.ts'
 import type { Check } from '../facts.ts'
 import { problemOf } from '../status/copies.ts'
+import { BACKUP } from '../wording.ts'
 
 export const replicatedKeys: Check = function* ({ copies = [], nowMs }) {
   for (const copy of copies) {
@@ -10,7 +11,7 @@ export const replicatedKeys: Check = function* ({ copies = [], nowMs }) {
     if (problem === undefined) continue
     const { State, Source, Conflicts, SetAside } = copy
     const remedies = {
-      conflict: `Delete these keys here, or write the same to ${Source}. Copying then starts by itself.`,
+      conflict: `Write the same to ${Source}, or ${BACKUP.snapshot} and delete these keys here. Copying then starts by itself.`,
       current: 'If they are still needed, export them from the saved snapshot, and import them into the primary.',
     }
     yield {
