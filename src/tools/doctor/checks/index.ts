@@ -4,6 +4,7 @@ import type { Severity } from '../finding.ts'
 import * as catalog from './catalog.ts'
 import * as clusters from './clusters.ts'
 import { stoppedSync } from './containers.ts'
+import { replicatedKeys } from './copies.ts'
 import * as datacenter from './datacenter.ts'
 import * as denials from './denials.ts'
 import * as federation from './federation.ts'
@@ -93,6 +94,7 @@ const CHECKS: readonly Check[] = [
   links.wanGossipPorts,
   federation.tokenReplication,
   datacenter.peerings,
+  replicatedKeys,
   datacenter.rotation,
   datacenter.gossipKeys,
   datacenter.backups,
