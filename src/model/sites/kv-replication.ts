@@ -53,6 +53,9 @@ export interface KVReplication extends ReplicatedPrefix {
   SetAside: KVSetAside[]
 }
 
+/** Whether the keys with the prefix can be written only in the primary. */
+export const isReadOnlyCopy = ({ State }: KVReplication): boolean => ['copying', 'current', 'behind'].includes(State)
+
 /** Each datacenter keeps its own state under these. */
 const RESERVED_PREFIXES = ['proconsul/', '_rexec/', 'consul-esm/', 'consul-snapshot/']
 

@@ -21,16 +21,19 @@ import type { Desired } from './core/desired.ts'
 import { decodeInventories, INVENTORY_PREFIX, NO_INVENTORY, setPrefix } from './core/inventory.ts'
 import {
   ACL_KINDS,
+  type DeclarationKind,
   type Definition,
   type DefinitionKind,
   type Item,
   idOf,
+  isDeclarationKind,
   type Key,
   type Kind,
   kindOfId,
 } from './core/items.ts'
 import type { Live } from './core/plan.ts'
 import { Refusal } from './core/problems.ts'
+import { missingToSee, readDeclaration, readSites, type Sites } from './declarations.ts'
 
 export interface Cluster {
   /** For reads. It stays below the agent's limits, and throws `HiddenPart` for a list that ACLs have filtered. */
@@ -44,13 +47,15 @@ export interface Cluster {
   /** The caller's; undefined if ACLs are disabled or there is none. */
   token: AclToken | undefined
   hasAcls: boolean
+  /** The one that the command names; "" for the agent's own. */
+  datacenter: string
   /** Of ACLs. */
   defaultPolicy(): 'allow' | 'deny'
 }
 
 const CONSISTENT = { consistent: true }
 
-class HiddenPart extends Refusal {}
+export class HiddenPart extends Refusal {}
 
 /** @throws Refusal, or the error of the first request */
 export async function openCluster(
@@ -82,7 +87,14 @@ export async function openCluster(
   throttle.respect(settings)
   const defaultPolicy: Cluster['defaultPolicy'] = () => (deniesByDefault ? 'deny' : 'allow')
   const unpooled = agentClient(flags, { ...io, err: () => {} }, { intercept })
-  const clients = { consul, lenient: reader(observed), unpooled, settings, defaultPolicy }
+  const clients = {
+    consul,
+    lenient: reader(observed),
+    unpooled,
+    settings,
+    defaultPolicy,
+    datacenter: flags.datacenter ?? '',
+  }
   let token: AclToken | undefined
   try {
     token = await consul.acl.tokens.self()
@@ -149,7 +161,10 @@ export async function readInventories({ consul, lenient }: Cluster, set: string)
 }
 
 /** Reads the inventories, and then everything that the set's files or its inventory name. */
-export async function readLive(cluster: Cluster, { manifest, items }: Desired): Promise<Live> {
+export async function readLive(
+  cluster: Cluster,
+  { manifest, items }: Desired,
+): Promise<Live & Pick<Sites, 'unsupported'>> {
   const recorded = await readInventories(cluster, manifest.name)
   const own = recorded.inventories.get(manifest.name) ?? NO_INVENTORY
   const ids = new Set([...items.keys(), ...own.members, ...own.claims.keys()])
@@ -159,7 +174,19 @@ export async function readLive(cluster: Cluster, { manifest, items }: Desired): 
   const prefixes = [...manifest.prefixes, ...own.prefixes]
   const stored = await readItems(cluster.consul, [...kinds.difference(OWNED_BY_NAME)], prefixes, (id) => ids.has(id))
   for (const kind of OWNED_BY_NAME.intersection(kinds)) pushAll(stored, await readVisible(cluster, kind, ids))
-  return { ...recorded, items: new Map(stored.map((item) => [item.id, item])) }
+  const { declarations, ...sites } = await readSites(cluster, [...kinds])
+  const found = new Map([...stored, ...declarations].map((item) => [item.id, item]))
+  await mapRequests(
+    [...ids].filter((id) => isDeclarationKind(kindOfId(id)) && !found.has(id)),
+    async (id) => {
+      const kind = kindOfId(id) as DeclarationKind
+      if (!cluster.hasAcls || sites.unsupported.has(kind)) return
+      const name = items.get(id)?.name ?? id.slice(idOf(kind, '').length)
+      const needed = await missingToSee(cluster.consul, kind, name)
+      if (needed) throw new Refusal(`ACLs may hide ${kind} ${name}, which would look absent. The token needs ${needed}`)
+    },
+  )
+  return { ...recorded, ...sites, items: found }
 }
 
 /** The kinds of which teams have some objects each. */
@@ -189,7 +216,10 @@ async function mayRead({ acl, config }: Consul, kind: 'config' | 'query', name: 
   )
 }
 
-/** @param isWanted the rules of a policy take a request of their own, and are left out for the other policies */
+/**
+ * Leaves the declarations to `readSites`.
+ * @param isWanted the rules of a policy take a request of their own, and are left out for the other policies
+ */
 export async function readItems(
   consul: Consul,
   kinds: readonly Kind[],
@@ -198,7 +228,7 @@ export async function readItems(
 ): Promise<Item[]> {
   const items: Item[] = []
   for (const kind of kinds) {
-    if (kind !== 'key') pushAll(items, await readDefinitions(consul, kind, isWanted))
+    if (kind !== 'key' && !isDeclarationKind(kind)) pushAll(items, await readDefinitions(consul, kind, isWanted))
   }
   const isInside = (prefix: string) => prefixes.some((other) => other !== prefix && prefix.startsWith(other))
   const trees = kinds.includes('key') ? [...new Set(prefixes)].filter((prefix) => !isInside(prefix)) : []
@@ -223,7 +253,9 @@ function keyOf({ Key: name, Value: value, Flags: flags, ModifyIndex, CreateIndex
   return { kind: 'key', id: idOf('key', name), name, value, flags, stored }
 }
 
-async function readDefinitions(consul: Consul, kind: DefinitionKind, isWanted: (id: string) => boolean) {
+type ListedKind = Exclude<DefinitionKind, DeclarationKind>
+
+async function readDefinitions(consul: Consul, kind: ListedKind, isWanted: (id: string) => boolean) {
   const definitions = new Map<string, Definition>()
   for (const response of await listOf(consul, kind, isWanted)) {
     if (response === undefined) continue
@@ -236,7 +268,7 @@ async function readDefinitions(consul: Consul, kind: DefinitionKind, isWanted: (
 }
 
 /** @returns undefined in place of an object that was deleted after it was listed */
-async function listOf(consul: Consul, kind: DefinitionKind, isWanted: (id: string) => boolean) {
+async function listOf(consul: Consul, kind: ListedKind, isWanted: (id: string) => boolean) {
   const { acl, config, query } = consul
   switch (kind) {
     case 'policy':
@@ -282,6 +314,9 @@ export async function readDefinition(consul: Consul, item: Definition): Promise<
       const reply = await consul.config.get(String(fields.Kind), entryName(item), CONSISTENT).catch(unlessMissing)
       return reply && found({ ...reply.value, Kind: fields.Kind })
     }
+    case 'failover':
+    case 'replicated-prefix':
+      return readDeclaration(consul, item)
     case 'query':
       // The servers refuse to create a second query of one name.
       return stored && consul.query.get(stored.uuid, CONSISTENT).then((query) => (query ? found(query) : undefined))

@@ -35,11 +35,12 @@ const PLAN_FLAGS = [
 const LAYOUT = `    apply.hcl        name = "shop"  kv_prefixes = ["shop/"]
     kv/              one file per key, with its exact name and bytes
     policies/  roles/  auth-methods/  binding-rules/  config/  queries/
+    failovers/  replicated-prefixes/
                      one HCL or JSON file per object`
 
 const diff = command({
   usage: 'consul diff [options] DIR',
-  about: `Shows how the cluster differs from the keys, ACL objects, config entries and prepared queries in a directory, and checks everything that "consul apply" would write. It changes nothing.
+  about: `Shows how the cluster differs from the keys, ACL objects, config entries, prepared queries, failovers and replicated prefixes in a directory, and checks everything that "consul apply" would write. It changes nothing.
 
     $ consul diff -prune production
 
@@ -94,7 +95,7 @@ After a failure, run the command again to finish.`,
 
 const exportSet = command({
   usage: 'consul export [options] DIR',
-  about: `Writes keys as plain files, and policies, roles, auth methods, binding rules, config entries and prepared queries as HCL, into a new directory for "consul diff" and "consul apply". Tokens are never exported.
+  about: `Writes keys as plain files, and policies, roles, auth methods, binding rules, config entries, prepared queries, failovers and replicated prefixes as HCL, into a new directory for "consul diff" and "consul apply". Tokens are never exported.
 
 Without a flag that selects a kind, everything is exported:
 
@@ -110,11 +111,13 @@ The secrets of auth methods, prepared queries and certificates are written as "<
     boolFlag('auth-methods', 'Export the auth methods.'),
     boolFlag('binding-rules', 'Export the binding rules.'),
     boolFlag('config', 'Export the config entries.'),
+    boolFlag('failovers', 'Export the failovers of services.'),
     stringsFlag('kv', 'Export the keys in this folder, or with / in the whole store. May be repeated.'),
     stringsFlag('kv-secrets', 'Prefix of keys that are secret, and that no diff shows. May be repeated.'),
     stringFlag('name', "Name of the set. Defaults to the directory's name."),
     boolFlag('policies', 'Export the ACL policies.'),
     boolFlag('queries', 'Export the prepared queries.'),
+    boolFlag('replicated-prefixes', 'Export which KV prefixes are replicated.'),
     boolFlag('roles', 'Export the ACL roles.'),
     boolFlag('secrets', 'Also export secrets, into files that only their owner may read.'),
   ],

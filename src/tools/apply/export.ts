@@ -12,7 +12,9 @@ import { overlaps, SET_NAME, SET_NAME_RULE, secretsError } from './core/desired.
 import { exportOf } from './core/exported.ts'
 import { INVENTORY_PREFIX, secretPrefixesOf } from './core/inventory.ts'
 import { ACL_KINDS, type DefinitionKind, FOLDERS, KINDS } from './core/items.ts'
+import { copiesWarning, isCopy } from './core/primary.ts'
 import { Refusal } from './core/problems.ts'
+import { readSites } from './declarations.ts'
 import { requireEmpty, writeSet } from './disk.ts'
 import { askGit } from './git.ts'
 import type { Output } from './output.ts'
@@ -42,7 +44,16 @@ export async function exportTo(invocation: Invocation, flags: ExportFlags): Prom
   const secretPrefixes = [...new Set([...marked, ...(await recordedSecrets(cluster, name, prefixes, flags, output))])]
 
   const read = () => readItems(consul, kinds, prefixes, () => true)
-  const stored = await withProgress(io, () => 'Reading the cluster', read)
+  const listed = await withProgress(io, () => 'Reading the cluster', read)
+  const { declarations, primary, unsupported } = await readSites(cluster, kinds)
+  for (const kind of selected) {
+    if (unsupported.has(kind)) throw new Refusal(`cannot export -${FOLDERS[kind]}: ${unsupported.get(kind)}`)
+  }
+  // Only the primary's inventories say which of the copies are secret.
+  const { stored = [], copies = [] } = Object.groupBy([...listed, ...declarations], (item) =>
+    isCopy(item, primary) ? 'copies' : 'stored',
+  )
+  if (primary && copies.length > 0) output.warn(copiesWarning(copies, primary))
   const options = { name, prefixes, secretPrefixes, withSecrets: flags.secrets ?? false, onWindows: isWindows }
   const { files, items, warnings } = exportOf(stored, options)
   writeSet(directory, files)

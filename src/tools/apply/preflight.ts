@@ -1,7 +1,7 @@
 /** The checks before the first write that must ask the agent: its limits, its version, and the token's permissions. */
 import { validateExtension } from '../../agent/mesh/xds/methods.ts'
 import type { AclTokenListed } from '../../api/endpoints/acl-types.ts'
-import type { AclAccess, Consul } from '../../api/index.ts'
+import { type AclAccess, ApiError, type Consul } from '../../api/index.ts'
 import { messageOf } from '../../base/message-of.ts'
 import { mapRequests } from '../../base/requests.ts'
 import { counted, showBytes } from '../../cli/kv/display.ts'
@@ -10,7 +10,7 @@ import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { laterParts } from '../../model/config-entries/later-uses.ts'
 import { FEATURES } from '../../model/features.ts'
 import type { Version } from '../../model/fields.ts'
-import { type Cluster, entryName } from './cluster.ts'
+import { type Cluster, entryName, HiddenPart } from './cluster.ts'
 import { TXN_BYTES_DEFAULT } from './core/batches.ts'
 import { rowOf } from './core/definitions.ts'
 import type { Manifest } from './core/desired.ts'
@@ -32,12 +32,11 @@ export function txnBytesMaxOf({ DebugConfig = {} }: Cluster['settings']): number
 }
 
 export async function agentProblems(
-  consul: Consul,
-  { Config = {}, DebugConfig = {} }: Cluster['settings'],
+  { consul, settings, datacenter }: Cluster,
   changes: readonly Change[],
-  datacenter = '',
 ): Promise<Problem[]> {
   if (changes.length === 0) return []
+  const { Config = {}, DebugConfig = {} } = settings
   const valueBytesMax = Number(DebugConfig.KVMaxValueSize ?? VALUE_BYTES_DEFAULT)
   const isConsul = (await consul.features().catch(() => [])).length === 0
   const [major = 0, minor = 0] = String(Config.Version).split('.').map(Number)
@@ -144,6 +143,10 @@ export async function permissionProblems(cluster: Cluster, manifest: Manifest, c
   const problems = (await denied(items, writeAccess)).map((item) =>
     problemOf(item, `needs ${writeAccess(item).Resource}:write, which the token lacks`),
   )
+  for (const prefix of changes.flatMap(({ after }) => (after?.kind === 'replicated-prefix' ? after : []))) {
+    if (await readsAllKeys(cluster.consul, prefix.name)) continue
+    problems.push(problemOf(prefix, 'needs key:read for every key with that prefix, which the token lacks'))
+  }
   if (!closed.includes(inventory)) return problems
   const hint = teamOfSet(manifest.name) === undefined ? '. The sets of a team are named @TEAM or @TEAM.NAME' : ''
   return [
@@ -152,9 +155,25 @@ export async function permissionProblems(cluster: Cluster, manifest: Manifest, c
   ]
 }
 
+async function readsAllKeys({ acl, kv }: Consul, prefix: string): Promise<boolean> {
+  if (!(await acl.authorize([{ Resource: 'key', Segment: prefix, Access: 'read' }]))[0]!.Allow) return false
+  // A page counts as filtered if the rules deny any part of the prefix, whether or not it has keys.
+  return kv.keysPage(prefix, { pageSize: 1 }).then(
+    () => true,
+    (error: unknown) => {
+      if (error instanceof HiddenPart) return false
+      // With `acl.enable_key_list_policy`, only the servers can tell.
+      if (error instanceof ApiError && error.status === 403) return true
+      throw error
+    },
+  )
+}
+
 function writeAccess(item: Item): AclAccess {
   const Access = 'write'
   if (item.kind === 'key' || item.kind === 'query') return { Resource: item.kind, Segment: item.name, Access }
+  if (item.kind === 'failover') return { Resource: 'service', Segment: item.name, Access }
+  if (item.kind === 'replicated-prefix') return { Resource: 'operator', Access }
   if (item.kind !== 'config') return { Resource: 'acl', Access }
   if (item.name.startsWith('service-intentions/')) return { Resource: 'intention', Segment: entryName(item), Access }
   if (item.name.startsWith('service-')) return { Resource: 'service', Segment: entryName(item), Access }

@@ -32,6 +32,7 @@ import { type Problem, problemOf, Refusal, refuseIfAny } from './core/problems.t
 import { danglingReferences } from './core/references.ts'
 import { definitionProblems, definitionWarnings, valueProblems } from './core/rehearsal.ts'
 import { batchText, referenceTo } from './core/render.ts'
+import { featureProblems } from './declarations.ts'
 import { readSet } from './disk.ts'
 import { askGit } from './git.ts'
 import type { Output } from './output.ts'
@@ -82,10 +83,13 @@ export async function prepare(invocation: Invocation, options: PlanOptions): Pro
   output.warnOfAll(checkout.failure ? [checkout.failure] : checkout.ignored.map(ignoredWarning))
   const unordered = makePlan(desired, live, options, checkout)
   refuseIfAny(unordered.problems)
+  refuseIfAny(await featureProblems(cluster, live.unsupported, unordered.changes))
+  const namesDatacenters = unordered.changes.some(({ after }) => after?.kind === 'failover')
+  const datacenters = namesDatacenters ? await cluster.consul.catalog.datacenters() : []
   refuseIfAny([
     ...valueProblems(unordered, manifest),
-    ...definitionProblems(unordered.changes, stored, validateKeyPair),
-    ...(await agentProblems(cluster.consul, cluster.settings, unordered.changes, flags.datacenter)),
+    ...definitionProblems(unordered.changes, stored, validateKeyPair, datacenters),
+    ...(await agentProblems(cluster, unordered.changes)),
   ])
   refuseIfAny(await credentialProblems(unordered.changes))
   const affectsTokens = unordered.changes.some(({ before }) => before !== undefined && ACL_KINDS.includes(before.kind))

@@ -110,7 +110,7 @@ export class Writer {
 
   /** @returns false if the check-and-set has failed */
   async #replace(current: Definition | undefined, next: Definition | undefined): Promise<boolean> {
-    const { acl, config, query } = this.#consul
+    const { acl, config, query, failover, kvReplication } = this.#consul
     const subject = (next ?? current)!
     const { index: cas = 0, uuid: ID = '' } = current?.stored ?? {}
     const body = requestBody(subject)
@@ -123,6 +123,14 @@ export class Writer {
       if (next === undefined) await query.delete(ID)
       else if (current === undefined) await query.create(definition)
       else await query.update({ ...definition, ID })
+      return true
+    }
+    if (subject.kind === 'failover') {
+      await (next ? failover.set({ ...body, Service: subject.name }) : failover.delete(subject.name))
+      return true
+    }
+    if (subject.kind === 'replicated-prefix') {
+      await (next ? kvReplication.set(subject.name) : kvReplication.delete(subject.name))
       return true
     }
     const resources = {

@@ -20,6 +20,7 @@ import { BUILTIN_POLICIES } from '../../../model/acl/policies.ts'
 import { type ConfigEntry, type ConfigKind, ENTRY_FIELDS } from '../../../model/config-entries/config-entry.ts'
 import { fixedNameError, normalizedEntry } from '../../../model/config-entries/rules.ts'
 import { boolean, type Field, integer, list, map, plainStruct, string } from '../../../model/fields.ts'
+import type { ServiceFailover } from '../../../model/sites/declarations.ts'
 import { emptyFindings, readEntry } from '../../../serve/http/decode/config-bodies.ts'
 import { type Findings, formatDecodeErrors, type Weak, weakList } from '../../../serve/http/decode/weak-decode.ts'
 import { weakOf } from '../../../serve/http/decode/weak-fields.ts'
@@ -58,6 +59,13 @@ const TABLES = {
   'auth-method': aclAuthMethod,
   'binding-rule': aclBindingRule,
   query: preparedQuery,
+  failover: plainStruct('Failover', {
+    Service: string,
+    Datacenters: list(string),
+    Nearest: boolean,
+    Tags: list(string),
+  }),
+  'replicated-prefix': plainStruct('ReplicatedPrefix', { Prefix: string }),
 }
 
 /** A role names its policies, or has links as the HTTP API does. */
@@ -111,7 +119,7 @@ export function storedDefinition(kind: DefinitionKind, response: object): Defini
   if (kind === 'policy' && BUILTIN_POLICIES.some(({ ID }) => ID === uuid)) protection = BUILT_IN
   return {
     ...definitionOf(kind, row),
-    stored: { index: Number(raw.ModifyIndex), createIndex: Number(raw.CreateIndex), uuid, protection },
+    stored: { index: Number(raw.ModifyIndex ?? 0), createIndex: Number(raw.CreateIndex ?? 0), uuid, protection },
   }
 }
 
@@ -122,6 +130,7 @@ function definitionOf(kind: DefinitionKind, row: Fields): Definition {
   if (kind === 'policy') normalized = normalizedPolicy(row as Fields & AclPolicy)
   if (kind === 'role') normalized = normalizedRole(row as Fields & AclRole)
   if (kind === 'auth-method') normalized = normalizedMethod(row)
+  if (kind === 'failover') normalized = normalizedFailover(row as Fields & Partial<ServiceFailover>)
   const plain = (plainOf(tableOf(kind, row), normalized) ?? {}) as Fields
   // Some tables list other fields before these two.
   const fields: Fields = kind === 'config' ? { Kind: row.Kind, Name: row.Name, ...plain } : plain
@@ -134,6 +143,8 @@ function definitionOf(kind: DefinitionKind, row: Fields): Definition {
 /** A binding rule has no name, so it is known by what it binds, and when. */
 function nameOf(kind: DefinitionKind, row: Fields): string {
   if (kind === 'config') return `${row.Kind}/${row.Name}`
+  if (kind === 'failover') return String(row.Service)
+  if (kind === 'replicated-prefix') return String(row.Prefix)
   if (kind !== 'binding-rule') return String(row.Name)
   return row.Selector === '' ? bindingOf(row) : `${bindingOf(row)} if ${row.Selector}`
 }
@@ -147,6 +158,11 @@ export function bindingOf({ AuthMethod = '', BindType = '', BindName = '', BindV
 function normalizedPolicy(policy: AclPolicy): Fields {
   const rules = policy.Rules.replaceAll('\r\n', '\n').trimEnd()
   return { ...policy, Rules: rules && `${rules}\n`, Datacenters: policy.Datacenters?.toSorted() }
+}
+
+/** The order of the datacenters is their preference, and that of the tags means nothing. */
+function normalizedFailover(failover: Partial<ServiceFailover>): Fields {
+  return { ...failover, Datacenters: failover.Datacenters?.map(fold), Tags: failover.Tags?.toSorted() }
 }
 
 /** The servers read a number as a string. Only as a string is it recognized as a secret. */

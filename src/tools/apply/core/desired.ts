@@ -4,6 +4,7 @@ import { quoteGo } from '../../../base/go/quote.ts'
 import { HclError, parseHcl } from '../../../base/hcl/hcl.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import { decodeByMark, textOfFile } from '../../../base/text/file-text.ts'
+import { fold } from '../../../base/text/text.ts'
 import { parseExport } from '../../../cli/kv/import-file.ts'
 import { boolean, list, map, plainStruct, string } from '../../../model/fields.ts'
 import { emptyFindings } from '../../../serve/http/decode/config-bodies.ts'
@@ -106,12 +107,15 @@ export function definitionIn(kind: DefinitionKind, file: string, text: string): 
   // A failed save must not be taken for a policy without rules.
   if (text.trim() === '') throw new Error('the file is empty')
   if (/^json$/i.test(extension[1]!) && /^\s*(#|\/[/*])/.test(text)) throw new Error('JSON cannot have comments')
-  const Name = file.slice(file.lastIndexOf('/') + 1, extension.index)
+  const stem = file.slice(file.lastIndexOf('/') + 1, extension.index)
   const fields = kind === 'policy' && hasOnlyRules(text) ? { Rules: text } : fieldsIn(text)
-  const isNamedByFile =
-    (kind === 'policy' || kind === 'role') && !Object.keys(fields).some((key) => /^name$/i.test(key))
-  return { ...writtenDefinition(kind, isNamedByFile ? { Name, ...fields } : fields), source: { file, text } }
+  const field = NAMED_BY_FILE[kind]
+  const isNamedByFile = field !== undefined && !Object.keys(fields).some((key) => fold(key) === fold(field))
+  return { ...writtenDefinition(kind, isNamedByFile ? { [field]: stem, ...fields } : fields), source: { file, text } }
 }
+
+/** The field that defaults to the file's name. */
+const NAMED_BY_FILE: Partial<Record<DefinitionKind, string>> = { policy: 'Name', role: 'Name', failover: 'Service' }
 
 /** A policy's file holds either the rules alone, as `consul acl policy create -rules` reads them, or fields. */
 function hasOnlyRules(text: string): boolean {

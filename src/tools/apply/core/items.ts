@@ -5,7 +5,7 @@ import type { Index } from '../../../base/text/units.ts'
 import { escapeText, showKey } from '../../../cli/kv/display.ts'
 import { DNS_POLICY_NAME } from '../../../model/cluster/enrollment-rows.ts'
 
-/** The folder of each kind. Kinds are written in this order, and deleted in the reverse. */
+/** The folder of each kind. Kinds are written in this order, and deleted in the reverse (but see `rankOf`). */
 export const FOLDERS = {
   policy: 'policies',
   role: 'roles',
@@ -13,6 +13,8 @@ export const FOLDERS = {
   'binding-rule': 'binding-rules',
   config: 'config',
   query: 'queries',
+  failover: 'failovers',
+  'replicated-prefix': 'replicated-prefixes',
   key: 'kv',
 } as const
 
@@ -20,6 +22,11 @@ export type Kind = keyof typeof FOLDERS
 export type DefinitionKind = Exclude<Kind, 'key'>
 export const KINDS = Object.keys(FOLDERS) as Kind[]
 export const ACL_KINDS: readonly Kind[] = ['policy', 'role', 'auth-method', 'binding-rule']
+
+/** What is declared once, for all datacenters. */
+export type DeclarationKind = 'failover' | 'replicated-prefix'
+export const isDeclarationKind = (kind: Kind): kind is DeclarationKind =>
+  kind === 'failover' || kind === 'replicated-prefix'
 
 export type Fields = Record<string, unknown>
 
@@ -71,11 +78,11 @@ export type Change =
 
 export const subjectOf = (change: Change): Item => (change.action === 'delete' ? change.before : change.after)
 
-/**
- * The servers ignore case in all names but those of keys. A binding rule's name holds its selector, where case counts.
- */
+/** The servers ignore case in all other names. A binding rule's name holds its selector, where case counts. */
+const CASE_SENSITIVE: readonly Kind[] = ['key', 'replicated-prefix', 'binding-rule']
+
 export function idOf(kind: Kind, name: string): string {
-  return `${kind}:${kind === 'key' || kind === 'binding-rule' ? name : fold(name)}`
+  return `${kind}:${CASE_SENSITIVE.includes(kind) ? name : fold(name)}`
 }
 
 /** Such an object is neither exported nor pruned. A file may still narrow it. */

@@ -78,12 +78,14 @@ interface Ordered {
   isProven: boolean
 }
 
-/** The keys stay together, so that they can share a transaction. */
+const concernsKeys = (change: Change) => ['key', 'replicated-prefix'].includes(subjectOf(change).kind)
+
+/** The keys stay together, so that they can share a transaction, and between the changes of replicated prefixes. */
 function orderOthers(changes: readonly Change[], secretPrefixes: readonly string[], acl?: AclFacts): Ordered {
   if (acl === undefined) return { order: changes, breached: [], isProven: true }
-  const keys = changes.filter((change) => subjectOf(change).kind === 'key')
+  const keys = changes.filter(concernsKeys)
   const [step] = keys
-  const steps = changes.filter((change) => change === step || subjectOf(change).kind !== 'key')
+  const steps = changes.filter((change) => change === step || !concernsKeys(change))
   const secrets = { step, changes: keys.filter((change) => isSecretKey(subjectOf(change), secretPrefixes)) }
   const guards = [...aclDependencies(steps), ...aclGuards(steps, secrets, acl)]
   const { order, isProven } = guardedOrder(steps, guards)
@@ -110,12 +112,15 @@ function orderMesh(changes: readonly Change[], stored: readonly Item[], byDefaul
 
 /**
  * Writes come first, then deletions in the reverse order. Keys are in between, so that they can share a transaction.
+ * Replicated prefixes go the other way: one is declared once its keys are complete, and after the removal of any that it
+ * overlaps. Whether the other datacenters get a deletion of keys then does not depend on timing.
  */
 function rankOf(change: Change): number {
   const item = subjectOf(change)
   const entryRank = item.kind === 'config' ? ENTRY_ORDER.indexOf(item.fields.Kind as ConfigKind) : 0
   const rank = KINDS.indexOf(item.kind) + entryRank / ENTRY_ORDER.length
-  return change.action === 'delete' ? 2 * KINDS.length - rank : rank
+  const isLate = (change.action === 'delete') !== (item.kind === 'replicated-prefix')
+  return isLate ? 2 * KINDS.length - rank : rank
 }
 
 function orderEntries(changes: readonly Change[], stored: readonly Item[], guards: readonly Guard[]): Change[] {

@@ -27,6 +27,7 @@ import {
   subjectOf,
   titleOf,
 } from './items.ts'
+import { differingCopy, isCopy, type Primary, unreplicatedChanges } from './primary.ts'
 import { type Problem, problemIn, problemOf } from './problems.ts'
 import { brokenLinks } from './references.ts'
 import {
@@ -49,6 +50,8 @@ export interface Live {
   inventories: ReadonlyMap<string, StoredInventory>
   /** ACLs hide the inventories of other sets, which may own an object or mark it as secret. */
   hidesSets?: boolean
+  /** Set in a secondary datacenter, if it has copies or the set has declarations. */
+  primary?: Primary | undefined
 }
 
 export interface PlanOptions {
@@ -114,6 +117,11 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
     const before = live.items.get(written.id) ?? takeReplacedRule(written, removed)
     const after = withStoredName(withStoredSecrets(written, before, secretPrefixes), before, plan.warnings)
     const differs = before === undefined || !isSame(before, after)
+    if (isCopy(after, live.primary)) {
+      if (differs) plan.problems.push(differingCopy(after, live.primary!))
+      else plan.unchanged += 1
+      continue
+    }
     const isOwned = before !== undefined && owned.has(before.id)
     const owner = isOwned ? undefined : ownerOf(after.id, before, others)
     if (owner === undefined) {
@@ -146,7 +154,9 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
   const withoutFile = [...owned.values()].filter(({ id }) => !items.has(id))
   followSecrets(plan, [...items.values()], withoutFile, checkout?.ignored ?? [])
   const obstacles = plan.changes.flatMap((change) => obstaclesOf(change, secretPrefixes))
-  plan.problems = plan.problems.concat(obstacles, brokenLinks(plan.changes, live.items))
+  const unreplicated = unreplicatedChanges(plan.changes)
+  plan.warnings.push(...unreplicated.warnings)
+  plan.problems = plan.problems.concat(obstacles, unreplicated.problems, brokenLinks(plan.changes, live.items))
   for (const [owner, count] of shared) {
     const message = `the set "${owner}" has ${counted(count, 'object')} of these files`
     // An export of a whole cluster may be compared with it, but the files of another cluster must not be applied.
@@ -207,10 +217,11 @@ function ownerOf(id: string, stored: Item | undefined, sets: readonly [string, I
 }
 
 /** The set's objects that exist. The claim of a killed run yields to a set that has completed its own. */
-export function ownedItems(set: string, { items, inventories }: Live): Map<string, Item> {
+export function ownedItems(set: string, { items, inventories, primary }: Live): Map<string, Item> {
   const own = inventories.get(set) ?? NO_INVENTORY
   const isSettled = (id: string) => [...inventories.values()].some(({ members }) => members.has(id))
-  return new Map([...items].filter(([id, item]) => own.members.has(id) || (hasClaim(own, item) && !isSettled(id))))
+  const isListed = (item: Item) => own.members.has(item.id) || (hasClaim(own, item) && !isSettled(item.id))
+  return new Map([...items].filter(([, item]) => isListed(item) && !isCopy(item, primary)))
 }
 
 /** A new selector gives a binding rule a new ID. It must replace the old rule, which would otherwise go on granting. */

@@ -9,13 +9,18 @@ import { aclLoginMethods } from '../../../core/methods/acl/login.ts'
 import { aclPolicyMethods, aclRoleMethods } from '../../../core/methods/acl/policy.ts'
 import { preparedQueryMethods } from '../../../core/methods/catalog/prepared-query.ts'
 import { configEntryMethods } from '../../../core/methods/mesh/config-entry.ts'
+import { failoverMethods } from '../../../core/methods/sites/failover.ts'
+import { kvReplicationMethods } from '../../../core/methods/sites/kv-replication.ts'
 import type { Env, Proposed } from '../../../core/methods/table.ts'
 import { memoryRows } from '../../../core/store/engine/memory.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
+import { declareCommand } from '../../../core/store/sites/declarations.ts'
 import { makeStore, type Store } from '../../../core/store/store.ts'
 import { emptyNameRules, emptyNameText, unknownRuleWords } from '../../../model/acl/rule-words.ts'
+import type { Command } from '../../../model/command.ts'
 import { hasOnlyZeroWeights } from '../../../model/config-entries/gateway-routes.ts'
 import type { Method } from '../../../model/rpc.ts'
+import type { ServiceFailover } from '../../../model/sites/declarations.ts'
 import { rowOf } from './definitions.ts'
 import type { Manifest } from './desired.ts'
 import { type Change, type Definition, hasPrefix, type Item, type Key, KINDS } from './items.ts'
@@ -38,11 +43,15 @@ export function valueProblems({ changes, secretPrefixes }: Plan, manifest: Manif
   })
 }
 
-/** Checks each new definition. Config entries are checked against each other in order.ts. */
+/**
+ * Checks each new definition. Config entries are checked against each other in order.ts.
+ * @param datacenters those that a failover may name
+ */
 export function definitionProblems(
   changes: readonly Change[],
-  stored: Iterable<Item>,
+  stored: readonly Item[],
   validateKeyPair: Env['validateKeyPair'],
+  datacenters: string[] = [],
 ): Problem[] {
   const written = changes.flatMap(({ after }) => (after === undefined || after.kind === 'key' ? [] : [after]))
   written.sort((a, b) => KINDS.indexOf(a.kind) - KINDS.indexOf(b.kind))
@@ -62,10 +71,19 @@ export function definitionProblems(
       txn.put('acl-policies', rowOf(item.kind, { ...item.fields, ID: item.stored?.uuid }))
     }
   })
+  const declare = (command: Command) => store.apply(store.applied + 1, command)
+  const grant = { ID: '', Secret: '' }
+  for (const item of stored) {
+    // A failover may keep a datacenter that has since been lost.
+    if (item.kind === 'failover') declare(declareCommand('', 'failover', item.name, { ...failoverOf(item), ...grant }))
+    if (item.kind === 'replicated-prefix' && !replaced.has(item.id))
+      declare(declareCommand('', 'prefix', item.name, { Prefix: item.name, ...grant }))
+  }
   const random = seededRandom(1)
   const env: Env = {
     now: 0,
     datacenter: 'dc1',
+    datacenters: () => datacenters,
     node: '',
     uuid: () => uuid(random),
     lockDelayed: () => false,
@@ -108,7 +126,13 @@ function rehearse(store: Store, definition: Definition, env: Env): void {
   if (result.kind === 'failed') throw new Error(result.message)
 }
 
-function propose(txn: ReadTxn, { kind, fields }: Definition, env: Env): Proposed<Method> {
+function failoverOf({ kind, fields }: Definition): ServiceFailover {
+  const row = rowOf<ServiceFailover>(kind, fields)
+  return { ...row, Datacenters: row.Datacenters ?? [], Tags: row.Tags ?? [] }
+}
+
+function propose(txn: ReadTxn, definition: Definition, env: Env): Proposed<Method> {
+  const { kind, name, fields } = definition
   const row = <Row>() => rowOf<Row>(kind, fields)
   const { datacenter: Datacenter } = env
   switch (kind) {
@@ -124,6 +148,19 @@ function propose(txn: ReadTxn, { kind, fields }: Definition, env: Env): Proposed
       return configEntryMethods['ConfigEntry.Apply'].propose(
         txn,
         { Datacenter, Op: 'upsert', Entry: row() },
+        allowAll,
+        env,
+      )
+    case 'failover':
+      // A server counts its own datacenter as known.
+      return failoverMethods['Failover.Set'].propose(txn, { Datacenter, ...failoverOf(definition) }, allowAll, {
+        ...env,
+        datacenter: env.datacenters?.()[0] ?? Datacenter,
+      })
+    case 'replicated-prefix':
+      return kvReplicationMethods['KVReplication.Apply'].propose(
+        txn,
+        { Datacenter, Op: 'set', Prefix: name },
         allowAll,
         env,
       )

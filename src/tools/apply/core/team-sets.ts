@@ -15,9 +15,9 @@ export function isOfTeam(team: string, id: string): boolean {
   const kind = kindOfId(id)
   if (kind === 'key') return id.startsWith(idOf(kind, teamKeys(team)))
   if (kind === 'query') return id.startsWith(idOf(kind, `${team}-`))
-  const service = /^config:service-(?:defaults|intentions|resolver|router|splitter)\/(.*)$/s.exec(id)?.[1]
+  const service = /^(?:failover:|config:service-(?:defaults|intentions|resolver|router|splitter)\/)(.*)$/s.exec(id)?.[1]
   return service === team || service?.startsWith(`${team}-`) === true
 }
 
 export const outsideTeam = (team: string): string =>
-  `is not the team's: its sets have only keys below ${teamKeys(team)}, queries ${team}-…, and the entries of the services ${team} and ${team}-…`
+  `is not the team's: its sets have only keys below ${teamKeys(team)}, queries ${team}-…, and the entries and failovers of the services ${team} and ${team}-…`
