@@ -41,6 +41,7 @@ import { ResultTable } from './reads/table/table.ts'
 import { openAgentless } from './server/agentless/open.ts'
 import { openChecker } from './server/agentless/open-checker.ts'
 import { openServerBackups } from './server/backup/open.ts'
+import { failoverDuty } from './server/failover/open.ts'
 import { startFounding } from './server/founding.ts'
 import { recordHistory, serveHistory } from './server/history/open.ts'
 import { openKvReplication } from './server/kv-replication/open.ts'
@@ -171,6 +172,19 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     },
     acls.authorize,
   )
+  const failover = failoverDuty(
+    {
+      datacenter,
+      host,
+      store: raft.store,
+      propose: (command) => raft.replica.propose(command),
+      caller: dispatch,
+      datacenters: () => dispatch.datacenters(),
+      hasOlderServer: () => supported.lacking('service-failover') !== undefined,
+      log: host.log.named('server').named('failover'),
+    },
+    agent.registry,
+  )
   const duties = [
     disposables.adopt(peering.duty, stop),
     keyExpiry,
@@ -179,6 +193,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     history.duty,
     replicas.duty,
     disposables.adopt(kvReplication.duty, stop),
+    disposables.adopt(failover, stop),
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
   ]
