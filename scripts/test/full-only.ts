@@ -195,6 +195,7 @@ export const FULL_ONLY: readonly string[] = [
   'test/system/ui/overview.test.ts',
   'test/system/ui/peers.test.ts',
   'test/system/ui/shell.test.ts',
+  'test/system/ui/sites.test.ts',
   'test/system/ui/staleness.test.ts',
   'test/system/ui/tabs.test.ts',
   'test/system/ui/topology.test.ts',

@@ -30,6 +30,7 @@ export const LONG_FILES: readonly string[] = [
   'src/tools/apply/core/order.test.ts',
   'test/e2e/cli/apply.test.ts',
   'test/e2e/cli/apply-property.test.ts',
+  'test/e2e/cli/apply-sites.test.ts',
   'test/sim/kv-history.test.ts',
   'test/sim/founding.test.ts',
   'test/sim/cluster-choice.test.ts',

@@ -2,7 +2,7 @@
 import { Check, ChevronsUpDown, Globe, Search, X } from 'lucide-preact'
 import { Button, classes, compareText, Icon, Popover } from '../components/kit/index.ts'
 import { SessionMenu } from '../components/session-menu.tsx'
-import { useLive } from '../live.ts'
+import { useDatacenters } from '../datacenters.ts'
 import { linkTo, type Route } from '../router.ts'
 import { settings } from '../settings.ts'
 import { HOME_PATH, LINK_GROUPS, linkOf } from './links.ts'
@@ -79,7 +79,7 @@ export function Brand({ datacenter }: { datacenter: string }) {
 /** @param path the page to open in the chosen datacenter */
 function Datacenters({ datacenter, path }: { datacenter: string; path: string }) {
   const texts = useTexts()
-  const { value = [] } = useLive<string[]>('/v1/catalog/datacenters')
+  const value = useDatacenters()
   return (
     <Popover
       class="button sidebar-control"

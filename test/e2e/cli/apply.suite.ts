@@ -75,6 +75,10 @@ export function applySuite(command?: string): void {
       const role = 'TemplatedPolicies = [{ TemplateName = "builtin/dns" }]'
       await refuses(/roles\/r.hcl:1: TemplatedPolicies needs Consul 1.17/, set('later', { 'roles/r.hcl': role }))
     })
+    test('a declaration is refused before the first write', async () => {
+      const files = { 'kv/sites/a': '1', 'failovers/web.hcl': 'Nearest = true' }
+      await refuses(/failover web cannot be declared: the agent does not support/, set('sites', files))
+    })
   }
 }
 

@@ -9,7 +9,7 @@ import { SAMPLE_PAGES } from './sample-pages.ts'
 import { MANAGEMENT, startSecuredUi } from './secured.ts'
 import { pageSettled } from './settled.ts'
 
-const NEEDS_CLUSTER = /^overview|create$|denials$|callers$/
+const NEEDS_CLUSTER = /^overview|create$|denials$|callers$|replication$/
 
 const { open, errors } = browsing()
 

@@ -14,6 +14,7 @@ import {
   SelectField,
   TextField,
 } from '../../components/kit/index.ts'
+import { useDatacenters } from '../../datacenters.ts'
 import { useLive } from '../../live.ts'
 import { usePreference } from '../../session.ts'
 import type { Fields } from './document-form.tsx'
@@ -33,7 +34,7 @@ export function useNamed(datacenter: string, kind: 'policies' | 'roles'): { all:
 }
 
 export function useDatacenterOptions(): PickerOption[] {
-  return (useLive<string[]>('/v1/catalog/datacenters').value ?? []).map((value) => ({ value }))
+  return useDatacenters().map((value) => ({ value }))
 }
 
 export function useTemplates(datacenter: string): AclTemplate[] {

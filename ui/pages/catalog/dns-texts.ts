@@ -22,6 +22,8 @@ export const useDnsTexts = defineTexts({
     tokenRemedy: 'Give this agent a token for DNS that may read all services and nodes',
     stale: (isLastKnown: boolean, seconds: number) =>
       `${isLastKnown ? 'No server responds, so this is the last known answer.' : 'The server that answered has no leader.'} It may be ${seconds} s old.`,
+    failedOver: (datacenter: string) =>
+      `This name has failed over: the instances in the answer are those of ${datacenter}.`,
     missing: (permissions: string) => `There may be more instances. To see all, your token needs ${permissions}.`,
     catalogFailed: 'The catalog could not be read for comparison',
     problems: {
@@ -77,6 +79,7 @@ export const useDnsTexts = defineTexts({
     tokenRemedy: '请为此 agent 设置一个可读取所有服务和节点的 DNS 令牌',
     stale: (isLastKnown, seconds) =>
       `${isLastKnown ? '没有服务器响应，这是最后已知的应答。' : '应答的服务器没有领导者。'}数据可能已过时 ${seconds} 秒。`,
+    failedOver: (datacenter) => `此名称已故障转移：应答中的实例来自 ${datacenter}。`,
     missing: (permissions) => `可能还有其他实例。要查看全部，你的令牌需要 ${permissions}。`,
     catalogFailed: '无法读取目录以进行比较',
     problems: {

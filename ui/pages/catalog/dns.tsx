@@ -92,6 +92,7 @@ function useExplanation(datacenter: string, name: string, type: DnsExplainedType
 function Explanation({ explanation, ...props }: Props & { explanation: DnsExplanation }) {
   const texts = useDnsTexts()
   const { Name, Agent, Answer, Problem, Suggestion, Stale, Groups, MissingPermissions, CatalogError } = explanation
+  const { FailedOverTo } = explanation
   const isDenied = Groups.some(({ Reason }) => Reason.endsWith('denied'))
   const needsToken = isDenied || Problem === 'unknown-token' || Problem === 'permission-denied'
   return (
@@ -111,6 +112,7 @@ function Explanation({ explanation, ...props }: Props & { explanation: DnsExplan
           {explanation.Error}
         </Notice>
       )}
+      {FailedOverTo && <Notice tone="warning">{texts.failedOver(FailedOverTo)}</Notice>}
       {Suggestion && <Notice>{texts.suggestion(Suggestion)}</Notice>}
       {needsToken && (
         <Notice tone="warning" title={texts.tokenRemedy}>
@@ -124,7 +126,12 @@ function Explanation({ explanation, ...props }: Props & { explanation: DnsExplan
       )}
       {Stale && <Notice tone="warning">{texts.stale(Stale.LastKnown, Math.ceil(Stale.AgeMs / 1000))}</Notice>}
       {Groups.map((group) => (
-        <Group key={group.Reason} {...props} group={group} />
+        <Group
+          key={group.Reason}
+          {...props}
+          datacenter={(group.InAnswer && FailedOverTo) || props.datacenter}
+          group={group}
+        />
       ))}
       {MissingPermissions.length > 0 && <Notice>{texts.missing(MissingPermissions.join(', '))}</Notice>}
       {CatalogError && (

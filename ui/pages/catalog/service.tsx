@@ -21,6 +21,7 @@ import {
   Tabs,
   useCommonTexts,
 } from '../../components/kit/index.ts'
+import { useDatacenters } from '../../datacenters.ts'
 import { linkTo, type Route } from '../../router.ts'
 import { settings } from '../../settings.ts'
 import { Callers } from '../callers/index.tsx'
@@ -30,6 +31,8 @@ import { SERVICE_TABS } from '../mesh/service-tabs.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
 import { DnsTab } from './dns.tsx'
 import { AbsentDrains } from './drains.tsx'
+import { FailedOverBadge, FailedOverNotice, useFailovers } from './failed-over.tsx'
+import { FailoverTab } from './failover.tsx'
 import { sourceOf, tally } from './filters.ts'
 import { InstancePage } from './instance.tsx'
 import { InstanceList } from './instance-list.tsx'
@@ -51,6 +54,7 @@ const TABS = [
   'intentions',
   'routing',
   'dns',
+  'failover',
   'tags',
   'callers',
 ] as const
@@ -105,6 +109,9 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
   const isEntry = kind === 'ingress-gateway' || kind === 'api-gateway'
   const isLocal = peer === undefined
   const isPlain = isLocal && kind === '' && name !== CONSUL
+  const failovers = useFailovers(datacenter, isLocal ? name : undefined)
+  const failover = failovers.value?.[0]
+  const isFederated = useDatacenters().length > 1
   const offered: Record<Tab, boolean> = {
     instances: true,
     topology: isLocal && (isEntry || (isPlain && hasEndpoints)),
@@ -113,6 +120,7 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
     intentions: isPlain || (isLocal && isEntry),
     routing: isPlain,
     dns: true,
+    failover: failover !== undefined || (isFederated && name !== CONSUL && failovers.value !== undefined),
     tags: true,
     callers: isLocal && !settings.snapshot,
   }
@@ -129,7 +137,12 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
       <PageHeader
         title={name}
         crumbs={[{ label: texts.services, href: linkTo(datacenter, ['services']) }]}
-        badges={<ServiceBadges kind={kind} mesh={mesh} sources={sources} peer={peer} />}
+        badges={
+          <>
+            <ServiceBadges kind={kind} mesh={mesh} sources={sources} peer={peer} />
+            <FailedOverBadge failover={failover} />
+          </>
+        }
         description={instances.length > 0 && <Summary datacenter={datacenter} instances={instances} />}
         actions={
           <>
@@ -150,6 +163,7 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
             },
         )}
       />
+      {(tab === 'instances' || tab === 'failover') && <FailedOverNotice failover={failover} />}
       {tab === 'instances' && isLocal && <AbsentDrains datacenter={datacenter} service={name} />}
       {tab === 'instances' && <InstancesTab {...props} isOutsideMesh={isPlain && !hasEndpoints} />}
       {tab === 'dns' && <DnsTab datacenter={datacenter} name={name} peer={peer} />}
@@ -159,6 +173,13 @@ function Frame(props: ServiceProps & { tab: Tab; rest: readonly string[]; hasEnd
         tab !== 'tags' &&
         (!isLocal ? (
           <Notice>{texts.importedHelp}</Notice>
+        ) : tab === 'failover' ? (
+          <FailoverTab
+            datacenter={datacenter}
+            name={name}
+            live={failovers}
+            tags={[...new Set(instances.flatMap(({ Service }) => Service.Tags ?? []))]}
+          />
         ) : tab === 'callers' ? (
           <Callers datacenter={datacenter} of={{ service: name }} />
         ) : kind === undefined ? (

@@ -2,7 +2,7 @@
 
 import { Boxes } from 'lucide-preact'
 import { useMemo } from 'preact/hooks'
-import type { UiService } from '../../../src/api/index.ts'
+import type { ListedFailover, UiService } from '../../../src/api/index.ts'
 import {
   availabilityOfService,
   rankOfService,
@@ -32,6 +32,7 @@ import {
 import type { Live } from '../../live.ts'
 import type { Route } from '../../router.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from './availability-status.tsx'
+import { AbsentFailovers, FailedOverBadge, useFailovers } from './failed-over.tsx'
 import { GATEWAY_KINDS, kindValues, SERVICE_SEARCH, sourceValues, statusValuesOf, tagFacet } from './filters.ts'
 import { serviceLink } from './links.ts'
 import {
@@ -58,13 +59,26 @@ const KINDS = ['service', ...GATEWAY_KINDS, 'connect-proxy', 'in-mesh', 'not-in-
 export default function Services({ route: { datacenter } }: { route: Route }) {
   const texts = useTexts()
   const live = useRead<UiService[]>(datacenter, 'internal/ui/services', WITH_INSTANCE_HEALTH)
+  const { value: declared } = useFailovers(datacenter, '')
+  const [failedOver, absent] = useMemo(() => {
+    const found = (declared ?? []).filter(({ FailedOver }) => FailedOver.length > 0)
+    const listed = new Set(found.length > 0 ? live.value?.map((each) => failoverKey(each.Name, each.PeerName)) : [])
+    return [
+      new Map(found.map((each) => [failoverKey(each.Service), each])),
+      found.filter(({ Service }) => live.value && !listed.has(failoverKey(Service))),
+    ]
+  }, [declared, live.value])
   return (
     <>
       <PageHeader title={texts.services} />
-      <LiveValue live={live}>{(all) => <ServiceList datacenter={datacenter} all={all} live={live} />}</LiveValue>
+      <AbsentFailovers datacenter={datacenter} failovers={absent} />
+      <LiveValue live={live}>{(all) => <ServiceList {...{ datacenter, all, live, failedOver }} />}</LiveValue>
     </>
   )
 }
+
+/** The catalog ignores the case of names, and an imported service has no failover. */
+const failoverKey = (name: string, peer = '') => `${peer}/${name.toLowerCase()}`
 
 const keyOf = ({ Name, PeerName = '' }: UiService) => `${PeerName}/${Name}`
 
@@ -80,7 +94,14 @@ function useServiceSearch(datacenter: string): (service: UiService) => boolean {
   return useSearch(searchable)
 }
 
-function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiService[]; live: Live<unknown> }) {
+interface ListProps {
+  datacenter: string
+  all: UiService[]
+  live: Live<unknown>
+  failedOver: ReadonlyMap<string, ListedFailover>
+}
+
+function ServiceList({ datacenter, all, live, failedOver }: ListProps) {
   const texts = useTexts()
   const common = useCommonTexts()
   const failures = useFailures(datacenter)
@@ -130,7 +151,10 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
       header: common.service,
       sortBy: ({ Name }) => Name,
       cell: (service) => (
-        <RowName href={serviceLink(datacenter, service.Name, service.PeerName)} detail={<Summary service={service} />}>
+        <RowName
+          href={serviceLink(datacenter, service.Name, service.PeerName)}
+          detail={<Summary service={service} failover={failedOver.get(failoverKey(service.Name, service.PeerName))} />}
+        >
           {service.Name}
         </RowName>
       ),
@@ -203,7 +227,7 @@ function ServiceList({ datacenter, all, live }: { datacenter: string; all: UiSer
   )
 }
 
-function Summary({ service }: { service: UiService }) {
+function Summary({ service, failover }: { service: UiService; failover: ListedFailover | undefined }) {
   const texts = useTexts()
   const { Kind, InstanceCount, GatewayConfig, ExternalSources, PeerName } = service
   const { ConnectedWithProxy, ConnectNative, ConnectedWithGateway } = service
@@ -211,6 +235,7 @@ function Summary({ service }: { service: UiService }) {
   const linked = GatewayConfig.AssociatedServiceCount
   return (
     <span class="catalog-summary">
+      <FailedOverBadge failover={failover} />
       <span>
         {[texts.instanceCount(InstanceCount), linked && texts.linkedCount(linked)].filter(Boolean).join(', ')}
       </span>

@@ -106,6 +106,7 @@ export const useTexts = defineTexts({
       intentions: 'Intentions',
       routing: 'Routing',
       dns: 'DNS',
+      failover: 'Failover',
       tags: 'Tags',
     },
     instanceTabs: {
@@ -295,6 +296,7 @@ export const useTexts = defineTexts({
       intentions: '意图',
       routing: '路由',
       dns: 'DNS',
+      failover: '故障转移',
       tags: '标签',
     },
     instanceTabs: {

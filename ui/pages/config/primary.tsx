@@ -26,14 +26,18 @@ const useTexts = defineTexts({
   },
 })
 
-/** `PUT /v1/config` ignores `?dc` and writes in the agent's own primary, so writes for any other are refused. */
+/** An agent writes config entries and declarations in its own primary, whatever `?dc` says. @throws Error for any other */
+export async function requireSharedPrimary(datacenter: string): Promise<void> {
+  if ((await primaryOf(datacenter)) !== (await primaryOf(settings.datacenter)))
+    throw new Error(useTexts.current().unrelated(datacenter))
+}
+
 export async function primaryConfig(datacenter: string): Promise<ConfigEntries> {
-  const primary = await primaryOf(datacenter)
-  const { config } = agentOf(primary)
+  const { config } = agentOf(await primaryOf(datacenter))
   const guarded =
     <A extends unknown[], R>(write: (...args: A) => Promise<R>) =>
     async (...args: A) => {
-      if (primary !== (await primaryOf(settings.datacenter))) throw new Error(useTexts.current().unrelated(datacenter))
+      await requireSharedPrimary(datacenter)
       return write(...args)
     }
   return { ...config, set: guarded(config.set), delete: guarded(config.delete) }

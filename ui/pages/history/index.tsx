@@ -4,6 +4,7 @@ import { History } from 'lucide-preact'
 import { useState } from 'preact/hooks'
 import type { HistoryEvent, HistoryPage } from '../../../src/api/index.ts'
 import { shownAuthor } from '../../../src/model/catalog/drain.ts'
+import { isFailoverEvent } from '../../../src/model/catalog/history.ts'
 import {
   Button,
   Card,
@@ -109,14 +110,16 @@ function Row({ datacenter, event, phase }: EventProps & { datacenter: string }) 
   const Author = shownAuthor(event.Author)
   const { CheckID, CheckName, Output, AccessorID, TokenDescription, CallerAddress, Repeats } = event
   const isRequested = Cause === '' || Cause === 'request' || Cause === 'unknown'
+  const isOfName = isFailoverEvent(event)
   const tags = event.Tags?.join(', ')
   const details = [
     Type.startsWith('tag-') && tags,
+    event.Target && texts.target(event.Target),
     Repeats > 0 && texts.flapping(Repeats + 1),
     Cause && (texts.causes[Cause] ?? Cause),
     Since && texts.since(timeText(Since)),
     Type.endsWith('-registered') && event.Address,
-    Type.startsWith('instance-') && tags && texts.tags(tags),
+    (Type.startsWith('instance-') || isOfName) && tags && texts.tags(tags),
     Reason && (Author ? `${Author}: ${Reason}` : Reason),
     isRequested && event.Identity,
     isRequested &&
@@ -128,7 +131,7 @@ function Row({ datacenter, event, phase }: EventProps & { datacenter: string }) 
       texts.affects(Services.slice(0, SERVICES_NAMED_MAX).join(', '), Services.length - SERVICES_NAMED_MAX),
     ...(Type === 'health' || Type === 'check-removed' ? [CheckName || CheckID, Output] : []),
   ].filter(Boolean)
-  const subject = ServiceID === '' ? { node: Node, peer } : { service: ServiceName, peer }
+  const subject = ServiceID === '' && !isOfName ? { node: Node, peer } : { service: ServiceName, peer }
   return (
     <li class="history-event">
       <div class="catalog-heading">
@@ -137,7 +140,9 @@ function Row({ datacenter, event, phase }: EventProps & { datacenter: string }) 
           {timeText(Time)}
         </time>
         <Action event={event} phase={phase} />
-        {Type !== 'gap' && <a href={linkTo(datacenter, ['history'], subject)}>{ServiceID || Node}</a>}
+        {Type !== 'gap' && (
+          <a href={linkTo(datacenter, ['history'], subject)}>{isOfName ? ServiceName : ServiceID || Node}</a>
+        )}
         {ServiceID !== '' && <span class="quiet">{texts.onNode(Node)}</span>}
       </div>
       {details.length > 0 && <p class="quiet small">{details.join(' · ')}</p>}
@@ -148,7 +153,11 @@ function Row({ datacenter, event, phase }: EventProps & { datacenter: string }) 
 function Action({ event: { Type, Status: status }, phase }: EventProps) {
   const texts = useHistoryTexts()
   if (Type !== 'health')
-    return <Status health={Type === 'gap' ? 'warning' : 'none'}>{texts.types[Type] ?? Type}</Status>
+    return (
+      <Status health={Type === 'gap' || Type === 'failover-started' ? 'warning' : 'none'}>
+        {texts.types[Type] ?? Type}
+      </Status>
+    )
   if (phase !== undefined) return <ConditionStatus condition={phase === 'starting' ? phase : 'passing'} />
   if (status === 'critical' || status === 'warning') return <Status health={status} />
   return <Status health="passing">{texts.recovered}</Status>

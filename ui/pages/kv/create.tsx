@@ -5,8 +5,9 @@ import { usePermissionState } from '../../permissions.ts'
 import { navigate } from '../../router.ts'
 import { DraftForm } from '../../saving/draft-form.tsx'
 import { useDraft } from '../../saving/use-draft.ts'
-import { linkToKey } from '../kv-links.ts'
+import { linkToCreate, linkToKey } from '../kv-links.ts'
 import { kvAgent } from './agent.ts'
+import { CopyNotice, useReplications } from './copies.tsx'
 import { draftOf, type KeyDraft, textOf } from './draft.ts'
 import { crumbsOf, type KvProps } from './frame.tsx'
 import { isInvalid, KeyFields, saveDraft } from './key-form.tsx'
@@ -33,14 +34,16 @@ export function CreatePage({ datacenter, name: folder }: KvProps) {
   const value = draft.value!
   const hasSlash = value.name.startsWith('/')
   const isDenied = usePermissionState(datacenter, 'key', 'write', folder) === false
+  const copy = useReplications(datacenter).copyOf(folder + value.name)
   return (
     <>
       <PageHeader title={texts.newKey} crumbs={crumbsOf(datacenter, `${folder}new`)} />
       {isDenied && <Notice tone="warning">{texts.mayNotWriteFolder}</Notice>}
+      <CopyNotice datacenter={datacenter} replication={copy} linkIn={(other) => linkToCreate(other, folder)} />
       <DraftForm
         draft={draft}
         mayWrite
-        invalid={value.name === '' || hasSlash || isInvalid(effective(value))}
+        invalid={value.name === '' || hasSlash || copy !== undefined || isInvalid(effective(value))}
         saveLabel={common.create}
         actions={<Button href={linkToKey(datacenter, folder)}>{common.cancel}</Button>}
       >

@@ -18,14 +18,18 @@ import {
   useQueryList,
 } from '../../components/kit/index.ts'
 import { useRequest } from '../../components/use-request.ts'
+import { useDatacenters } from '../../datacenters.ts'
 import { type Live, useLive } from '../../live.ts'
 import { usePermission } from '../../permissions.ts'
 import { linkToCreate, linkToKey } from '../kv-links.ts'
 import { kvAgent } from './agent.ts'
+import { CopyNotice, ReplicationBadge, type Replications, useReplications } from './copies.tsx'
 import { DeletedKeys } from './deleted.tsx'
 import { deleteByName } from './deletion.tsx'
 import { baseName, crumbsOf, type KvProps } from './frame.tsx'
 import { isFolder } from './paths.ts'
+import { prefixesAround, ReplicationTab } from './replication.tsx'
+import { useReplicationTexts } from './replication-texts.ts'
 import { kvUrl, saysUnsupported } from './requests.ts'
 import { SearchResults, useSearch } from './search.tsx'
 import { useTexts } from './texts.ts'
@@ -40,11 +44,17 @@ const REREAD_MS = 2000
 export function FolderPage({ datacenter, name }: KvProps) {
   const texts = useTexts()
   const common = useCommonTexts()
-  const mayWrite = usePermission(datacenter, 'key', 'write', name)
-  const isDeletedTab = useQuery('tab') === 'deleted'
+  const replicationTexts = useReplicationTexts()
+  const replications = useReplications(datacenter)
+  const mayWrite = usePermission(datacenter, 'key', 'write', name) && !replications.copyOf(name)
+  const chosen = useQuery('tab')
+  const tab = chosen === 'deleted' || chosen === 'replication' ? chosen : 'keys'
+  const prefixCount = prefixesAround(replications, name).length
+  const mayReplicate = useDatacenters().length > 1 && replications.live.value !== undefined
+  const covering = replications.covering(name)
   const actions = (
     <>
-      <TreeActions datacenter={datacenter} name={name} mayWrite={mayWrite} />
+      <TreeActions datacenter={datacenter} name={name} mayWrite={mayWrite} holdsCopy={replications.holdsCopy(name)} />
       {mayWrite && (
         <Button kind="primary" icon={Plus} href={linkToCreate(datacenter, name)}>
           {common.create}
@@ -53,20 +63,43 @@ export function FolderPage({ datacenter, name }: KvProps) {
     </>
   )
   const tabs = [
-    { label: texts.keys, href: linkToKey(datacenter, name), current: !isDeletedTab },
-    { label: texts.deletedKeys, href: linkToKey(datacenter, name, { tab: 'deleted' }), current: isDeletedTab },
+    { label: texts.keys, href: linkToKey(datacenter, name), current: tab === 'keys' },
+    { label: texts.deletedKeys, href: linkToKey(datacenter, name, { tab: 'deleted' }), current: tab === 'deleted' },
+    (prefixCount > 0 || mayReplicate || tab === 'replication') && {
+      label: replicationTexts.title,
+      href: linkToKey(datacenter, name, { tab: 'replication' }),
+      current: tab === 'replication',
+      count: prefixCount || undefined,
+    },
   ]
-  const Content = isDeletedTab ? DeletedKeys : Keys
+  const Content = { keys: Keys, deleted: DeletedKeys, replication: ReplicationTab }[tab]
   return (
     <>
-      <PageHeader title={baseName(name) || texts.title} crumbs={crumbsOf(datacenter, name)} actions={actions} />
+      <PageHeader
+        title={baseName(name) || texts.title}
+        crumbs={crumbsOf(datacenter, name)}
+        badges={<ReplicationBadge replication={covering} />}
+        actions={actions}
+      />
       <Tabs label={texts.folder} tabs={tabs} />
-      <Content datacenter={datacenter} name={name} mayWrite={mayWrite} />
+      {tab !== 'replication' && (
+        <CopyNotice
+          datacenter={datacenter}
+          replication={covering}
+          linkIn={(other) => linkToKey(other, name, { tab: chosen })}
+        />
+      )}
+      <Content {...{ datacenter, name, mayWrite, replications }} />
     </>
   )
 }
 
-function Keys({ datacenter, name, mayWrite }: KvProps & { mayWrite: boolean }) {
+function Keys({
+  datacenter,
+  name,
+  mayWrite,
+  replications,
+}: KvProps & { mayWrite: boolean; replications: Replications }) {
   const texts = useTexts()
   const common = useCommonTexts()
   const kinds = useQueryList('kind')
@@ -115,7 +148,13 @@ function Keys({ datacenter, name, mayWrite }: KvProps & { mayWrite: boolean }) {
                   header: common.name,
                   sortBy: (key) => key,
                   cell: (key) => (
-                    <RowName href={linkToKey(datacenter, key)} icon={isFolder(key) ? Folder : FileText}>
+                    <RowName
+                      href={linkToKey(datacenter, key)}
+                      icon={isFolder(key) ? Folder : FileText}
+                      badges={
+                        !replications.covering(name) && <ReplicationBadge replication={replications.covering(key)} />
+                      }
+                    >
                       {key.slice(name.length)}
                     </RowName>
                   ),
@@ -134,15 +173,16 @@ function Keys({ datacenter, name, mayWrite }: KvProps & { mayWrite: boolean }) {
                   width: '3.5rem',
                   show: 'always',
                   align: 'end',
-                  cell: (key) => (
-                    <Button
-                      kind="ghost"
-                      small
-                      icon={Trash2}
-                      label={texts.deleteNamed(key.slice(name.length))}
-                      onClick={() => deleteByName(datacenter, key)}
-                    />
-                  ),
+                  cell: (key) =>
+                    !replications.holdsCopy(key) && (
+                      <Button
+                        kind="ghost"
+                        small
+                        icon={Trash2}
+                        label={texts.deleteNamed(key.slice(name.length))}
+                        onClick={() => deleteByName(datacenter, key)}
+                      />
+                    ),
                 },
               ]}
             />

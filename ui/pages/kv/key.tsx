@@ -24,6 +24,7 @@ import { useDraft } from '../../saving/use-draft.ts'
 import { Callers, callersTab } from '../callers/index.tsx'
 import { linkToEntry, linkToKey } from '../kv-links.ts'
 import { kvAgent } from './agent.ts'
+import { CopyNotice, ReplicationBadge, useReplications } from './copies.tsx'
 import { deleteQuestion, offerUndo } from './deletion.tsx'
 import { draftOf, fromText, type KeyDraft, textOf } from './draft.ts'
 import { baseName, crumbsOf, type KvProps } from './frame.tsx'
@@ -42,7 +43,8 @@ export function KeyPage({ datacenter, name }: KvProps) {
   const isHistoryTab = query.get('tab') === 'history'
   const isCallersTab = query.get('tab') === 'callers'
   const [isCreating, setCreating] = useState(false)
-  const mayWrite = usePermission(datacenter, 'key', 'write', name)
+  const { covering, copyOf } = useReplications(datacenter)
+  const mayWrite = usePermission(datacenter, 'key', 'write', name) && !copyOf(name)
   const history = useHistoryState(datacenter, name)
   const draft = useDraft<KVPair, KeyDraft>({
     // Leaving the tab discards the draft, as the warning before it says.
@@ -85,6 +87,7 @@ export function KeyPage({ datacenter, name }: KvProps) {
         </Badge>
       )}
       {pair?.ExpiresAt && <Badge icon={Timer}>{texts.expiring}</Badge>}
+      <ReplicationBadge replication={covering(name)} />
     </>
   )
   return (
@@ -103,6 +106,13 @@ export function KeyPage({ datacenter, name }: KvProps) {
           callersTab(linkToEntry(datacenter, name, { tab: 'callers' }), isCallersTab),
         ]}
       />
+      {!isCallersTab && (
+        <CopyNotice
+          datacenter={datacenter}
+          replication={covering(name)}
+          linkIn={(other) => linkToEntry(other, name, { tab: query.get('tab') ?? undefined })}
+        />
+      )}
       {isCallersTab ? (
         <Callers datacenter={datacenter} of={{ key: name }} />
       ) : isHistoryTab ? (

@@ -29,7 +29,13 @@ import { garbledNames, moveKeys, renamed, treeOf, writeKeys } from './trees.ts'
 
 type Item = [label: string, icon: LucideIcon, run: () => unknown]
 
-export function TreeActions({ datacenter, name, mayWrite }: KvProps & { mayWrite: boolean }) {
+interface TreeActionsProps extends KvProps {
+  mayWrite: boolean
+  /** A part of the folder is a read-only copy. */
+  holdsCopy?: boolean
+}
+
+export function TreeActions({ datacenter, name, mayWrite, holdsCopy }: TreeActionsProps) {
   const texts = useTexts()
   const common = useCommonTexts()
   const [open, setOpen] = useState<'rename' | 'copy' | Key[]>()
@@ -54,14 +60,15 @@ export function TreeActions({ datacenter, name, mayWrite }: KvProps & { mayWrite
   const remove = async () => {
     if (await deleteByName(datacenter, name)) navigate(linkToKey(datacenter, parentOf(name)))
   }
+  const mayRemove = mayWrite && name !== '' && !holdsCopy
   const items: (Item | false)[] = [
     isFolder(name)
       ? [texts.export, Download, () => reporting(exportTree)]
       : [texts.download, Download, () => reporting(downloadValue)],
     mayWrite && isFolder(name) && [texts.import, Upload, () => file.current!.click()],
-    mayWrite && name !== '' && [texts.rename, PenLine, () => setOpen('rename')],
+    mayRemove && [texts.rename, PenLine, () => setOpen('rename')],
     mayWrite && name !== '' && [texts.copy, Copy, () => setOpen('copy')],
-    mayWrite && name !== '' && isFolder(name) && [texts.deleteThisFolder, Trash2, remove],
+    mayRemove && isFolder(name) && [texts.deleteThisFolder, Trash2, remove],
   ]
   const onFile = ({ currentTarget }: { currentTarget: HTMLInputElement }) => {
     const chosen = currentTarget.files?.[0]
