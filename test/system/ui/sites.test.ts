@@ -130,6 +130,18 @@ suite('web UI: two datacenters', { skip, timeout: 300_000 }, () => {
     await shown(page, 'This service does not fail over')
   })
 
+  test('the keys that a restore in the primary has removed are listed as set aside', async () => {
+    const snapshot = `http://127.0.0.1:${dc1.ports.http}/v1/snapshot`
+    const headers = { 'X-Consul-Token': MANAGEMENT }
+    const body = await (await fetch(snapshot, { headers })).arrayBuffer()
+    await dc1.must('PUT', '/v1/kv/config/later', 'x')
+    await all.until('the copy', async () => Boolean(await dc2.must('GET', '/v1/kv/config/later')))
+    await visit('dc2/kv/config/?tab=replication')
+    assert.equal((await fetch(snapshot, { method: 'PUT', headers, body })).status, 200)
+    await shown(page.getByRole('region', { name: '1 key set aside' }), 'config/later')
+    await checkAppearance(page)
+  })
+
   test('a prefix is removed, and a copy shows its lag while the primary is lost', async () => {
     await dc1.must('PUT', '/v1/kv-replication/other/')
     await visit('dc2/kv/other/?tab=replication')

@@ -70,8 +70,11 @@ export function FailoverTab({ live, ...props }: Props & { live: OptionalLive<Lis
               {texts.help}
             </Empty>
           ) : (
-            <Card title={texts.title} icon={Split} description={texts.help} actions={actions}>
-              <Declaration datacenter={datacenter} failover={failover} />
+            <Card title={texts.title} icon={Split} actions={actions}>
+              <div class="stack">
+                <p class="quiet">{texts.help}</p>
+                <Declaration datacenter={datacenter} failover={failover} />
+              </div>
             </Card>
           )
         }
@@ -130,7 +133,7 @@ function FailoverDialog(props: Props & { current: ListedFailover | undefined; on
       run={run}
       onClose={onClose}
     >
-      <RadioCards label={texts.targets} value={mode} options={modes} onChange={setMode} />
+      <RadioCards label={texts.targets} value={mode} options={modes} onChange={(value) => setMode(value)} />
       {!Nearest && (
         <Picker
           label={texts.datacenters}

@@ -52,7 +52,7 @@ export const useReplicationTexts = defineTexts({
     declareHelp:
       'In each datacenter, its own tokens decide who reads the copy. Nothing is deleted: a datacenter that has other keys there reports a conflict.',
     prefixHelp: 'End it with a slash for a folder. Otherwise it covers every name that begins with it.',
-    declared: (prefix: string) => `${prefix} is now replicated.`,
+    declared: (prefix: string) => `Declared the replication of ${prefix}.`,
     stop: 'Stop replicating',
     stopQuestion: (prefix: string) => `Stop replicating ${prefix}?`,
     stopHelp: 'Each datacenter keeps its copy as ordinary keys, which no longer follow the primary.',
@@ -101,7 +101,7 @@ export const useReplicationTexts = defineTexts({
     declareHelp:
       '谁能读取副本，由各数据中心自己的令牌决定。不会删除任何内容：若某数据中心在该前缀下有其他键，会报告冲突。',
     prefixHelp: '以斜杠结尾表示文件夹，否则涵盖以它开头的所有名称。',
-    declared: (prefix) => `已开始复制 ${prefix}。`,
+    declared: (prefix) => `已声明复制 ${prefix}。`,
     stop: '停止复制',
     stopQuestion: (prefix) => `停止复制 ${prefix}？`,
     stopHelp: '各数据中心会将副本保留为普通键，不再跟随主数据中心。',

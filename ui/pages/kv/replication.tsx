@@ -95,7 +95,6 @@ function PrefixCard({
           {Prefix} <ReplicationBadge replication={replication} />
         </span>
       }
-      description={texts.states[State]}
       actions={
         mayWrite && (
           <Button small kind="danger" onClick={() => reporting(stop)}>
@@ -105,6 +104,7 @@ function PrefixCard({
       }
     >
       <div class="stack">
+        <p>{texts.states[State]}</p>
         <Facts
           inline
           facts={[
