@@ -11,6 +11,7 @@ import { refused } from '../../../model/errors.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import { type Watch, type WatchHost, watchQuery } from '../../dispatch/live/watch.ts'
 import type { ReplicationDuty } from './replication.ts'
+import type { ReplicationProgress } from './replication-progress.ts'
 
 export interface DeclarationsDeps {
   config: { datacenter: string; primaryDatacenter: string }
@@ -22,6 +23,7 @@ export interface DeclarationsDeps {
   token(): string
   /** The servers of all datacenters. */
   wanMembers(): readonly TaggedMember[]
+  progress: Pick<ReplicationProgress, 'succeeded' | 'failed'>
   log: Log
 }
 
@@ -31,7 +33,7 @@ export interface DeclarationsDuty extends ReplicationDuty {
 }
 
 export function declarationsDuty(deps: DeclarationsDeps): DeclarationsDuty {
-  const { config, host, store, caller, propose, token, wanMembers, log } = deps
+  const { config, host, store, caller, propose, token, wanMembers, progress, log } = deps
   const { datacenter, primaryDatacenter: Datacenter } = config
   let isLeading = false
   let watch: Watch | undefined
@@ -60,12 +62,14 @@ export function declarationsDuty(deps: DeclarationsDeps): DeclarationsDuty {
           if (result.kind === 'failed') throw refused(result.message)
         }
         lastError = ''
+        progress.succeeded('declarations')
       },
       onError(error) {
         const message = messageOf(error)
         const logAt = message === lastError ? log.debug : log.warn
         logAt('replication of declared failovers and prefixes failed (will retry if still leader)', { error: message })
         lastError = message
+        progress.failed('declarations', error)
       },
     })
 
@@ -82,6 +86,7 @@ export function declarationsDuty(deps: DeclarationsDeps): DeclarationsDuty {
       if (!isLeading || !isWorthAsking()) {
         watch?.stop()
         watch = undefined
+        progress.succeeded('declarations')
       } else if (watch === undefined) watch = watchPrimary()
       // A primary that has returned need not wait for the end of a backoff.
       else watch.readNow()
