@@ -1,6 +1,7 @@
 /** Compares the files with a cluster, and decides what to write and what the set owns before and afterwards. */
 
 import { deepEqual } from '../../../base/data/deep-equal.ts'
+import { pushAll } from '../../../base/data/lists.ts'
 import { counted } from '../../../cli/kv/display.ts'
 import type { Checkout } from './checkout.ts'
 import { bindingOf } from './definitions.ts'
@@ -155,7 +156,7 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
   followSecrets(plan, [...items.values()], withoutFile, checkout?.ignored ?? [])
   const obstacles = plan.changes.flatMap((change) => obstaclesOf(change, secretPrefixes))
   const unreplicated = unreplicatedChanges(plan.changes)
-  plan.warnings.push(...unreplicated.warnings)
+  pushAll(plan.warnings, unreplicated.warnings)
   plan.problems = plan.problems.concat(obstacles, unreplicated.problems, brokenLinks(plan.changes, live.items))
   for (const [owner, count] of shared) {
     const message = `the set "${owner}" has ${counted(count, 'object')} of these files`
