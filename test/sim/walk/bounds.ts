@@ -31,4 +31,14 @@ export const BOUNDS_MS = {
   restore: 90_000,
   /** After a partition, an agent may pass on the servers' outdated view of its own side for this long. */
   refutation: 3000,
+  /** A declared name follows a change of health in any datacenter. */
+  failover: 2000,
+  /** A target of a failover that cannot be reached is skipped. */
+  skip: 5000,
+  /** A write in the primary reaches the readers of a copy. */
+  copy: 1000,
+  /** A declaration reaches a secondary, which then makes its first copy or reports a conflict. */
+  firstCopy: 15_000,
+  /** After an election, the other datacenters give up on a silent server, and ask another. */
+  reroute: 15_000,
 }

@@ -1,7 +1,7 @@
 /** Draws the plan of a seed. */
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import { CHOICES, type Configuration, DEFAULT_CONFIGURATION } from './configuration.ts'
-import { FEATURES, stepsOf } from './features/index.ts'
+import { FEATURES, featuresOf, stepsOf } from './features/index.ts'
 import type { Action, Plan } from './plan.ts'
 import { isPortable, portableArgs } from './portable.ts'
 import { Sketch } from './sketch.ts'
@@ -16,17 +16,28 @@ function drawConfiguration(random: Random): Configuration {
   return { bootstrap: pick(CHOICES.bootstrap), join: pick([...CHOICES.join, 'servers', 's1']), by: pick(CHOICES.by) }
 }
 
+function withBases(name: string): string[] {
+  const base = FEATURES[name]?.extends
+  return base === undefined ? [name] : [...withBases(base), name]
+}
+
+function drawFeatures(random: Random, forExtensions: Random, required: readonly string[], isBeside: boolean): string[] {
+  const features = new Set(required.flatMap(withBases))
+  const excluded = required.flatMap((name) => FEATURES[name]?.excludes ?? [])
+  for (const [name, { chance, extends: base }] of Object.entries(FEATURES)) {
+    const isDrawn = base === undefined ? random.float() < chance : forExtensions.float() < chance && features.has(base)
+    if (isDrawn && (!isBeside || isPortable(name)) && !excluded.includes(name)) features.add(name)
+  }
+  return [...features]
+}
+
 /**
  * @param required features that the plan has in any case
  * @param options.isBeside draws a short plan that other versions can run too
  */
 export function drawPlan(seed: number, required: readonly string[] = [], { isBeside = false } = {}): Plan {
   const random = seededRandom(seed ^ 0x2545f491)
-  const drawn = Object.keys(FEATURES).filter(
-    (name) => random.float() < FEATURES[name]!.chance && (!isBeside || isPortable(name)),
-  )
-  const excluded = required.flatMap((name) => FEATURES[name]?.excludes ?? [])
-  const features = [...new Set([...required, ...drawn.filter((name) => !excluded.includes(name))])]
+  const features = drawFeatures(random, seededRandom(seed ^ 0x5bd1e995), required, isBeside)
   const size = { servers: random.float() < 0.35 ? 1 : 3, clients: [1, 2, 2, 2, 3, 4][random.int(6)]! }
   if (isBeside) size.clients = Math.min(size.clients, BESIDE_CLIENTS_MAX)
   // `consul cluster` writes the configuration of enrolled agents.
@@ -35,7 +46,8 @@ export function drawPlan(seed: number, required: readonly string[] = [], { isBes
   const sketch = new Sketch(shape, random, isBeside)
   const urn = Object.entries(stepsOf(shape)).flatMap((entry) => Array.from({ length: entry[1].weight }, () => entry))
   const actions: Action[] = []
-  while (sketch.taken.length < STEPS_PER_PLAN[isBeside ? 'beside' : 'usual']) {
+  const extraSteps = featuresOf(shape).reduce((sum, feature) => sum + (feature.extraSteps ?? 0), 0)
+  while (sketch.taken.length < STEPS_PER_PLAN[isBeside ? 'beside' : 'usual'] + extraSteps) {
     const [name, step] = sketch.pick(urn)
     const drawnArgs = step.draw(sketch)
     const args = isBeside && drawnArgs ? portableArgs(step, drawnArgs) : drawnArgs

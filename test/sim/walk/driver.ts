@@ -73,6 +73,10 @@ export interface Driver {
   partition(addresses: readonly string[]): void
   /** Drops the packets between two groups, or only those of one TCP port, until the next `partition`. */
   cutPartially(some: readonly string[], others: readonly string[], port: number | undefined): void
+  /** Like `cutPartially`, but a firewall resets the connections. Absent for real processes. */
+  reject?(some: readonly string[], others: readonly string[]): void
+  /** Unpacks a snapshot, by the path that its agent reports. Absent for real processes, which may encrypt it. */
+  readSnapshot?(directory: string, path: string): Promise<Buffer | undefined>
   /** Call before the first start. @returns a URL that all agents reach, also in a partition */
   serveWebhook(webhook: Webhook): string
   /** Sets the result of the HTTP probes of an endpoint. @returns its URL, which all agents reach */

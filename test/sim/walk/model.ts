@@ -84,6 +84,21 @@ export class Agent {
   }
 }
 
+/** What the feature `sites` has stored in one datacenter. A secondary's declarations and replicated keys do not count. */
+export interface SiteData {
+  /** The addresses of the registered instances, each with whether it passes. */
+  instances: Map<string, boolean>
+  failover?: { Datacenters: string[]; Nearest: boolean; Tags: string[] } | undefined
+  /** Each declaration of the prefix has its own ID. A promotion without a complete copy leaves it without a source. */
+  replication?: { id: string; hasSource: boolean } | undefined
+  /** The values under the prefix, by key. */
+  keys: Map<string, string>
+  /** The value of a key just outside the prefix. */
+  outside?: string
+}
+
+export const noSiteData = (): SiteData => ({ instances: new Map(), keys: new Map() })
+
 /** The part of the model that a snapshot saves and restores. */
 export interface Stored {
   /** The values of each key, newest first. */
@@ -92,9 +107,10 @@ export interface Stored {
   drains: Map<string, string>
   /** The addresses of the nodes without an agent, by name. Each has an instance of `api`. */
   externals: Map<string, string>
+  site: SiteData
 }
 
-export const nothingStored = (): Stored => ({ keys: new Map(), drains: new Map(), externals: new Map() })
+export const nothingStored = (): Stored => ({ keys: new Map(), drains: new Map(), externals: new Map(), site: noSiteData() })
 
 export interface Saved {
   at: Instant
@@ -117,6 +133,8 @@ export class Model {
   readonly agents: Agent[]
   stored = nothingStored()
   saved: Saved | undefined
+  /** The `primary_datacenter` of the agents that start. */
+  primary = 'dc1'
   /** The last acknowledged value of each key, whatever the servers have lost since. */
   readonly acknowledged = new Map<string, string>()
   /** The sessions that must exist. */

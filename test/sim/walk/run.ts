@@ -32,7 +32,9 @@ async function play(walk: Walk): Promise<void> {
     walk.presence.milestone('step')
     let obstacle: unknown
     for (const feature of featuresOf(walk.plan)) obstacle ??= await feature.obstacle?.(walk, [name, ...args])
+    walk.step = name
     obstacle ??= await steps[name]!.take(walk, args)
+    walk.step = undefined
     if (typeof obstacle === 'string') walk.note(`  skipped: ${obstacle}`)
     walk.presence.recording.taken.push(typeof obstacle !== 'string')
   }

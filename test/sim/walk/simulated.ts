@@ -3,6 +3,7 @@
  *
  * Days pass only here, while all machines are suspended. Simulated agents have no mesh CA.
  */
+import { gunzipSync } from 'node:zlib'
 import type { OptAnswer } from 'dns-packet'
 import type { LogRecord } from '../../../src/base/logging/log.ts'
 import { textLine } from '../../../src/base/logging/log-lines.ts'
@@ -13,11 +14,12 @@ import { World } from '../../../src/sim/world.ts'
 import { ROOT } from '../agents/datacenter.ts'
 import { DataDirectory } from '../agents/disk.ts'
 import { ignoreUnsyncedReports } from '../agents/foreign-leader.ts'
+import type { LinkEffect } from '../agents/links.ts'
 import { bodyOf, Machine } from '../agents/machine.ts'
 import { IpNetwork } from '../agents/network.ts'
 import { SimProcess } from '../agents/process.ts'
 import { START_MS } from '../agents/restarter.ts'
-import { prepareProcess, watched } from '../agents/runtime.ts'
+import { prepareProcess, unwatched, watched } from '../agents/runtime.ts'
 import {
   type AgentProcess,
   CHECK_TARGETS,
@@ -137,8 +139,20 @@ class SimulatedDriver implements Driver {
   }
 
   cutPartially(some: readonly string[], others: readonly string[], port: number | undefined): void {
+    this.#separate(some, others, { loss: 1, ...(port !== undefined && { port }) })
+  }
+
+  reject(some: readonly string[], others: readonly string[]): void {
+    this.#separate(some, others, { rejects: true })
+  }
+
+  async readSnapshot(directory: string, path: string): Promise<Buffer | undefined> {
+    const archive = await this.#disks.get(directory)?.smallFiles.readFile(path.replace('/simulated/', ''))
+    return archive && unwatched(() => gunzipSync(archive))
+  }
+
+  #separate(some: readonly string[], others: readonly string[], effect: LinkEffect): void {
     const [from, to] = [some.map((ip) => ({ ip })), others.map((ip) => ({ ip }))]
-    const effect = { loss: 1, ...(port !== undefined && { port }) }
     this.#links.faults.add({ from, to, ...effect }).add({ from: to, to: from, ...effect })
   }
 }

@@ -51,6 +51,8 @@ export class Walk {
   /** The tokens of least privilege, by the service or agent that holds them. The others use the management token. */
   readonly tokens = new Map<string, string>()
   enrollmentOf: ((agent: Agent) => Enrollment) | undefined
+  /** The name of the step that is under way. */
+  step: string | undefined
   isOver = false
   readonly #end = Promise.withResolvers<Finding | undefined>()
   readonly outcome = this.#end.promise

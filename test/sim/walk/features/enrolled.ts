@@ -26,7 +26,7 @@ const judgeTrust: Judge = async (walk) => {
 
 export const ENROLLED: Feature = {
   chance: 0,
-  excludes: ['acl', 'tokens', 'neighbour'],
+  excludes: ['acl', 'tokens', 'neighbour', 'sites'],
   prepare(walk) {
     const acl = { tokens: { agent_recovery: RECOVERY_TOKEN } }
     // At a restart, `retry_join` stands for a DNS name of the present servers.

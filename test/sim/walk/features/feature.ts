@@ -6,6 +6,13 @@ import type { Judge, Walk } from '../walk.ts'
 export interface Feature {
   /** The share of the seeds that have it. */
   chance: number
+  /**
+   * It is drawn only with this feature, and `chance` is its share of those seeds. It takes its own random numbers, so
+   * that the plans without it do not depend on it.
+   */
+  extends?: string
+  /** Makes the drawn plans longer by this many steps. */
+  extraSteps?: number
   /** Whether Consul has all that it needs. */
   isPortable?: boolean
   /** The features that are not drawn if this one is required. */

@@ -14,6 +14,7 @@ import { NOTIFICATIONS } from './notifications.ts'
 import { ROLES_FEATURE } from './roles.ts'
 import { SECOND_DATACENTER } from './second-datacenter.ts'
 import { DEFAULT_DENY, ENCRYPTION } from './security.ts'
+import { SITES, THIRD_DATACENTER } from './sites/index.ts'
 import { LEAST_PRIVILEGE } from './tokens.ts'
 import { startingOn } from './versions.ts'
 
@@ -35,6 +36,8 @@ export const FEATURES: Record<string, Feature> = {
   roles: ROLES_FEATURE,
   tokens: LEAST_PRIVILEGE,
   database: DATABASE,
+  sites: SITES,
+  dc3: THIRD_DATACENTER,
 }
 
 export function featuresOf({ features }: Pick<Plan, 'features'>): Feature[] {

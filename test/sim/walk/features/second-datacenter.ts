@@ -9,7 +9,7 @@ export const SECOND_DATACENTER: Feature = {
   isPortable: true,
   prepare({ settings, model, plan }) {
     const joining = (role: Agent['role']) => ({
-      primary_datacenter: 'dc1',
+      primary_datacenter: model.primary,
       retry_join_wan: model.agents.filter((agent) => agent.role === role).map(({ address }) => address),
     })
     settings.push(({ role, readyAt }) => {

@@ -9,12 +9,12 @@ import type { Feature } from './feature.ts'
 
 /** @param own replaces the management token as the agent's own tokens */
 export function aclSettings(
-  { driver: { managementToken: token } }: Walk,
+  { driver: { managementToken: token }, model }: Walk,
   own: object = { agent: token, default: token },
 ): object {
   const tokens = { initial_management: token, replication: token, agent_recovery: RECOVERY_TOKEN, ...own }
   const acl = { enabled: true, default_policy: 'deny', enable_token_replication: true, tokens }
-  return { primary_datacenter: 'dc1', acl }
+  return { primary_datacenter: model.primary, acl }
 }
 
 export const DEFAULT_DENY: Feature = {

@@ -32,7 +32,7 @@ function switchTo(version: Version, weight: number): Step {
 export function startingOn(version: Version, ids: RegExp): Feature {
   return {
     chance: 0,
-    excludes: version === 'consul' ? ['drains', 'leases', 'kv-history', 'neighbour'] : ['neighbour'],
+    excludes: ['neighbour', 'sites', ...(version === 'consul' ? ['drains', 'leases', 'kv-history'] : [])],
     prepare({ model }) {
       for (const agent of model.agents) if (ids.test(agent.id)) agent.version = version
     },
