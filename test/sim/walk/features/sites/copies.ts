@@ -55,7 +55,7 @@ export class Copy {
   readonly outside = new Recent<string>(BOUNDS_MS.copy)
   /** The last time at which anything has changed, or could not reach it. */
   stirredAt: Instant = 0
-  /** The end of the operator's last write here, as a secondary. Infinite during one. */
+  /** The end of the operator's last write here. Infinite during one in a secondary. */
   writtenAt: Instant = 0
   last: { text: string; askedAt: Instant } | undefined
 }

@@ -31,6 +31,11 @@ export const SITES: Feature = {
   },
   steps: { ...FAILOVER_STEPS, ...COPY_STEPS, ...SITE_STEPS },
   judges: {
+    async erased(walk) {
+      const scene = scenes.get(walk)
+      const site = scene?.federation.sites.find((each) => scene.copies.at(each).erased.size > 0)
+      return site && `${site.name} has erased keys, and has yet to report them`
+    },
     async copies(walk) {
       const scene = scenes.get(walk)
       for (const site of scene?.federation.sites ?? []) {

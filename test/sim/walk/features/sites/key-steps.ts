@@ -89,6 +89,7 @@ export async function write(walk: Walk, [name, ...words]: string[]): Promise<str
       () => insist(operations),
     )
     copies.observe(site, keys)
+    copies.at(site).writtenAt = walk.now
   } else await writeInSecondary(walk, site, operations)
   const outside = newValue(walk)
   await federation.write(

@@ -118,6 +118,7 @@ async function promote(walk: Walk, [seconds, diverge]: string[]): Promise<string
   model.primary = next.name
   await cycleServers(walk, { ending: 'stop', seconds: 0 })
   federation.isPromoting = false
+  await waitUntil(walk, deadlines.allow(BOUNDS_MS.start + BOUNDS_MS.write))
   return undefined
 }
 
