@@ -46,6 +46,8 @@ export class Copy {
   readonly ownStates = new Map([['', true]])
   /** The values that the operator has replaced or deleted, here or while the prefix was declared. */
   readonly released = new Set<string>()
+  /** The values that it has accepted as a secondary. To set one aside is no excuse for replacing it. */
+  readonly accepted = new Set<string>()
   /** The keys of the values that it has been seen to have, by value. */
   readonly held = new Map<string, string>()
   /** The values that have vanished without being released. */
@@ -205,9 +207,14 @@ export class CopyJudge {
 
   /** Call with the site's latest keys. */
   observe(site: Site, keys: Keys): void {
-    const { held, released, erased } = this.at(site)
-    for (const [value, key] of held)
-      if (keys.get(key) !== value && !released.has(value)) erased.set(value, { key, at: this.#federation.walk.now })
+    const { walk } = this.#federation
+    const { held, released, erased, accepted } = this.at(site)
+    for (const [value, key] of held) {
+      if (keys.get(key) === value || released.has(value)) continue
+      if (accepted.has(value) && !this.history.some((state) => state.includes(value)))
+        walk.fail('secondary-write', `${site.name} has accepted ${key}=${value}, and then replaced it`)
+      erased.set(value, { key, at: walk.now })
+    }
     held.clear()
     for (const [key, value] of keys) held.set(value, key)
   }

@@ -80,11 +80,13 @@ class View {
   readonly declaration = new Recent<Declaration | null>(BOUNDS_MS.write)
   readonly #federation: Federation
   readonly #site: Site
+  readonly #views: ReadonlyMap<Site, View>
   readonly #local = new Recent<Instances>(BOUNDS_MS.failover)
   /** A target that is skipped counts as one without instances. */
   readonly #targets = new Map<string, { site: Site; instances: Recent<Instances>; reachedAt: Instant }>()
 
-  constructor(federation: Federation, own: Site) {
+  constructor(federation: Federation, own: Site, views: ReadonlyMap<Site, View>) {
+    this.#views = views
     this.#federation = federation
     this.#site = own
     for (const site of federation.sites.filter((each) => each !== own))
@@ -103,9 +105,11 @@ class View {
     this.#local.update(now, instancesOf(own), !isCalm)
     for (const target of this.#targets.values()) {
       const link = federation.link(own, target.site)
+      // A target serves only those who have the same declaration as it has.
+      const mayRefuse = [own, target.site].some((site) => this.#views.get(site)!.declaration.since(now).includes(null))
       if (link !== 'down' || !isCalm) target.reachedAt = now
       const isUnnoticed = now < target.reachedAt + BOUNDS_MS.skip + DELIVERY_MS - BOUNDS_MS.failover
-      const current = [...(link === 'down' ? [] : instancesOf(target.site)), ...(link === 'up' ? [] : [[]])]
+      const current = [...(link === 'down' ? [] : instancesOf(target.site)), ...(link === 'up' && !mayRefuse ? [] : [[]])]
       if (federation.isResetting(own)) target.instances.revive(now)
       target.instances.update(now, current, link === 'down' ? isUnnoticed : link === 'unsure' || !isCalm)
     }
@@ -134,13 +138,13 @@ class View {
 
 export class FailoverJudge {
   readonly #federation: Federation
-  readonly #views: Map<Site, View>
+  readonly #views = new Map<Site, View>()
   readonly #readers: Reader[]
 
   constructor(federation: Federation) {
     const { walk, sites } = federation
     this.#federation = federation
-    this.#views = new Map(sites.map((site) => [site, new View(federation, site)]))
+    for (const site of sites) this.#views.set(site, new View(federation, site, this.#views))
     this.#readers = sites.flatMap((site) => readersOf(federation, site))
     for (const reader of this.#readers) {
       let turn = 0

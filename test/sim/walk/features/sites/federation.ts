@@ -1,6 +1,7 @@
 /** The datacenters of a plan with `sites`: what each has stored, when it must work, and when it must reach the others. */
 import type { Instant, Millis } from '../../../../../src/base/text/units.ts'
 import { BOUNDS_MS } from '../../bounds.ts'
+import type { AgentProcess } from '../../driver.ts'
 import { type Agent, noSiteData, type SiteData } from '../../model.ts'
 import type { Walk } from '../../walk.ts'
 
@@ -15,6 +16,8 @@ export type Link = 'up' | 'unsure' | 'down'
 export class Site {
   readonly name: string
   readonly servers: readonly Agent[]
+  /** Those of its servers. One that is leaving still answers. */
+  readonly processes = new Set<AgentProcess>()
   client: Agent | undefined
   data = noSiteData()
   /** What `data` becomes with the write that is under way. */
@@ -87,7 +90,7 @@ export class Federation {
   link(from: Site, to: Site): Link {
     const { now } = this.walk
     const isCut = [from, to].includes(this.sites[1]) && this.sites[1].servers[0]!.isCutOff
-    if (isCut || (this.serverOf(to) === undefined && !to.servers.some(({ isStarting }) => isStarting))) return 'down'
+    if (isCut || (to.processes.size === 0 && !to.servers.some(({ isStarting }) => isStarting))) return 'down'
     const joinedAt = [...from.servers, ...to.servers]
       .filter(({ isReachable }) => isReachable)
       .map(({ readyAt, wanNameFreeAt }) => Math.max(readyAt, wanNameFreeAt + BOUNDS_MS.start))
@@ -141,6 +144,11 @@ export class Federation {
     this.#observeFirst()
     for (const site of this.sites.slice(1)) this.#observeOther(site)
     for (const site of this.sites) {
+      for (const { process } of site.servers)
+        if (process !== undefined && !site.processes.has(process)) {
+          site.processes.add(process)
+          void process.exited.then(() => site.processes.delete(process))
+        }
       const mayLoseTokens = this.hasAcls && site !== this.primary
       const isWaiting = this.walk.now < site.tokenlessUntil && this.link(site, this.primary) !== 'up'
       if (mayLoseTokens && (isWaiting || this.isResetting(site) || this.#isPrimaryRebuilt))

@@ -115,6 +115,7 @@ async function writeInSecondary(walk: Walk, site: Site, operations: Operation[])
   if (status === 200) {
     const after = applied(before, operations)
     if (copy.follows !== undefined && textOf(after) !== textOf(before)) fail(', although it changes a copy')
+    for (const operation of operations) if (operation.Verb === 'set') copy.accepted.add(operation.value)
     copies.release(site, before, after)
     copies.observe(site, after)
     copy.ownStates.set(textOf(after), true)
