@@ -204,6 +204,7 @@ const NOT_COVERED = [
   'DELETE /v1/operator/enrollment/node/{node}',
   'PUT /v1/operator/enrollment/rotate',
   'PUT /v1/operator/enrollment/confirm',
+  'GET /v1/operator/federation',
   ...['GET /v1/operator/replicas', 'PUT /v1/operator/replicas/compare', 'PUT /v1/operator/replicas/rebuild'],
   ...['GET /v1/operator/features', 'GET /v1/operator/feature/{gate}', 'PUT /v1/operator/feature/{gate}'],
   ...['GET /v1/imported-services', 'GET /v1/internal/rpc/methods'],
@@ -215,6 +216,7 @@ const NOT_COVERED = [
   ...['GET /v1/internal/ui/health-history', 'GET /v1/agent/restart', 'PUT /v1/agent/restart'],
   ...['GET /v1/history', 'GET /v1/operator/history', 'POST /v1/operator/notify-test/{name}'],
   ...['GET /v1/drains', 'POST /v1/drains', 'DELETE /v1/drains/{id}'],
+  ...['GET /v1/failovers', 'PUT /v1/failover/{service}', 'DELETE /v1/failover/{service}'],
   ...[
     'GET /v1/exported-services',
     'GET /v1/kv-changes/{prefix}',

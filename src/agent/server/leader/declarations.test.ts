@@ -11,6 +11,7 @@ import { SERVER_TOKEN } from '../../../model/cluster/system-metadata.ts'
 import { FEATURE_LEVEL, FEATURE_TAG } from '../../../model/features.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import { declarationsDuty } from './declarations.ts'
+import { ReplicationProgress } from './replication-progress.ts'
 
 const TAGS = { role: 'consul', dc: 'dc1', build: '1.16.4', port: '8300', vsn: '2' }
 const server = (tags: object) => ({ name: 's', status: 'alive', tags: { ...TAGS, ...tags } })
@@ -24,6 +25,7 @@ function setup(members: TaggedMember[], datacenter = 'dc2') {
   const asked: PromiseWithResolvers<object>[] = []
   const proposed: string[] = []
   const records: LogRecord[] = []
+  const progress = new ReplicationProgress({ now: () => 0, date: () => 0 })
   let index = 0
   const duty = declarationsDuty({
     config: { datacenter, primaryDatacenter: 'dc1' },
@@ -36,6 +38,7 @@ function setup(members: TaggedMember[], datacenter = 'dc2') {
       return store.apply(++index, command)
     },
     token: () => '',
+    progress,
     wanMembers: () => members,
     log: makeLog(
       'agent',
@@ -49,6 +52,7 @@ function setup(members: TaggedMember[], datacenter = 'dc2') {
     asked,
     proposed,
     records,
+    progress,
     rows: () => store.read(declarationRows),
     async answer(...Rows: object[]) {
       asked.at(-1)!.resolve({ Index: asked.length, Rows })
@@ -73,7 +77,7 @@ test('copies no other system metadata', async () => {
 })
 
 test('keeps its rows after a failure, logs it once, and asks again when the primary changes', async () => {
-  const { duty, asked, answer, records, rows } = setup([OURS])
+  const { duty, asked, answer, records, rows, progress } = setup([OURS])
   await answer(prefix('a/'))
   for (const calls of [3, 4]) {
     asked.at(-1)!.reject(new Error('no path'))
@@ -82,6 +86,9 @@ test('keeps its rows after a failure, logs it once, and asks again when the prim
     assert.equal(asked.length, calls)
   }
   assert.deepEqual([rows(), records.length], [[prefix('a/')], 1])
+  assert.equal(progress.failures()[0]!.Data, 'declarations')
+  await answer(prefix('a/'))
+  assert.deepEqual(progress.failures(), [])
 })
 
 test('the primary asks nobody', () => {
