@@ -59,6 +59,7 @@ export class Reader {
     let last: { process: Agent['process']; index: number; rows: T[]; at: Instant } | undefined
     const current = () => (last?.process === agent.process ? last : undefined)
     const review = async () => current() && this.#counts(walk.now) && judge(last!.rows)
+    let changeIndex = 0
     let abandon = () => {}
     const restart = () => {
       last = undefined
@@ -78,10 +79,14 @@ export class Reader {
       const [before, index] = [current(), Number(reply.index)]
       last = { process, index, rows, at: walk.now }
       this.#federation.update()
-      if (before !== undefined && before.at >= Math.max(site.resetUntil, site.tokenlessUntil)) {
+      if (before === undefined || before.at < Math.max(site.resetUntil, site.tokenlessUntil)) changeIndex = 0
+      else {
         const [from, to] = [textOf(before.rows), textOf(rows)]
-        if (index < before.index || (index === before.index && from !== to))
+        // Until its next change, any result may have the index of a restore on one server, and its own on another.
+        const indexMin = from !== to ? before.index + 1 : site.resetUntil > 0 ? changeIndex : before.index
+        if (index < indexMin)
           this.fail('site-index', path, `goes from [${from}] at index ${before.index} to [${to}] at ${index}`)
+        if (from !== to) changeIndex = index
       }
       return review()
     })
