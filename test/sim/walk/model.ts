@@ -110,7 +110,12 @@ export interface Stored {
   site: SiteData
 }
 
-export const nothingStored = (): Stored => ({ keys: new Map(), drains: new Map(), externals: new Map(), site: noSiteData() })
+export const nothingStored = (): Stored => ({
+  keys: new Map(),
+  drains: new Map(),
+  externals: new Map(),
+  site: noSiteData(),
+})
 
 export interface Saved {
   at: Instant

@@ -109,7 +109,10 @@ class View {
       const mayRefuse = [own, target.site].some((site) => this.#views.get(site)!.declaration.since(now).includes(null))
       if (link !== 'down' || !isCalm) target.reachedAt = now
       const isUnnoticed = now < target.reachedAt + BOUNDS_MS.skip + DELIVERY_MS - BOUNDS_MS.failover
-      const current = [...(link === 'down' ? [] : instancesOf(target.site)), ...(link === 'up' && !mayRefuse ? [] : [[]])]
+      const current = [
+        ...(link === 'down' ? [] : instancesOf(target.site)),
+        ...(link === 'up' && !mayRefuse ? [] : [[]]),
+      ]
       if (federation.isResetting(own)) target.instances.revive(now)
       target.instances.update(now, current, link === 'down' ? isUnnoticed : link === 'unsure' || !isCalm)
     }

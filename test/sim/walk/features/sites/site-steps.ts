@@ -38,7 +38,10 @@ export const SITE_STEPS: Steps = {
       const [, site] = scene.federation.sites
       const obstacle = await scene.federation.awaitCalm(site)
       if (obstacle !== undefined) return obstacle
-      scene.saved = { archive: await walk.insist(site.servers[0], 'GET /v1/snapshot'), data: structuredClone(site.data) }
+      scene.saved = {
+        archive: await walk.insist(site.servers[0], 'GET /v1/snapshot'),
+        data: structuredClone(site.data),
+      }
       return undefined
     },
   },
