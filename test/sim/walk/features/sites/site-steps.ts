@@ -11,6 +11,7 @@ import { endAgent, startAgent } from '../../lifecycle.ts'
 import { settle, waitUntil } from '../../settling.ts'
 import { NETWORK_STEPS } from '../../steps/network.ts'
 import { cycleServers } from '../../steps/outage.ts'
+import { SERVER_STEPS } from '../../steps/servers.ts'
 import type { Steps } from '../../steps/step.ts'
 import type { Walk } from '../../walk.ts'
 import { flagsOf, PREFIX, textOf } from './copies.ts'
@@ -21,6 +22,9 @@ import { scenes } from './scene.ts'
 const RPC_PORT = 8300
 
 export const SITE_STEPS: Steps = {
+  // The other steps of this feature would make these two rare.
+  save: { ...SERVER_STEPS.save!, weight: 30, draw: (sketch) => (sketch.taken.includes('save') ? undefined : []) },
+  restore: { ...SERVER_STEPS.restore!, weight: 20 },
   'cut-wan': {
     weight: 16,
     draw(sketch) {
@@ -31,7 +35,7 @@ export const SITE_STEPS: Steps = {
     take: cutWan,
   },
   'save-dc2': {
-    weight: 5,
+    weight: 10,
     draw: (sketch) => (sketch.taken.includes('save-dc2') ? undefined : []),
     async take(walk) {
       const scene = scenes.get(walk)!
@@ -140,7 +144,6 @@ async function takeOver(walk: Walk, isFollowed: boolean): Promise<void> {
   walk.model.primary = next.name
   await endAgent(walk, server, 'stop')
   await startAgent(walk, server)
-  if (third !== undefined) await restartThirdServer(walk, third.servers[0]!)
   await federation.awaitCalm(next)
   const status = await copies.status(next)
   const hasSource = status?.State === 'source'
@@ -154,6 +157,8 @@ async function takeOver(walk: Walk, isFollowed: boolean): Promise<void> {
   copies.at(former).follows = isFollowed ? id : undefined
   // A snapshot of a secondary has no place in the model of a primary.
   scene.saved = undefined
+  federation.update()
+  if (third !== undefined) await restartThirdServer(walk, third.servers[0]!)
 }
 
 async function writeInSecondPrimary(walk: Walk): Promise<void> {
