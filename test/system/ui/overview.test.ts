@@ -123,7 +123,7 @@ suite('the overview', { skip, timeout: 600_000 }, () => {
     const page = await open(`http://127.0.0.1:${first.ports.http}/ui/dc1/overview`)
     t.after(() => page.context().close())
     page.setDefaultTimeout(WAIT_MS)
-    await page.getByText('1 of 1 servers healthy').waitFor()
+    await page.getByText('1 of 1 server healthy').waitFor()
     await second.agent.kill('SIGKILL')
     await page.getByText('Federation is broken').waitFor()
     await page.getByText('The datacenter dc2 does not respond').waitFor()
