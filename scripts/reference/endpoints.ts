@@ -25,7 +25,7 @@ const SUBJECTS = (
     ['kv', 'Keys and sessions', /^\/v1\/(kv|session)/],
     ['txn', 'Transactions', /^\/v1\/txn/],
     ['services', 'Services and checks of an agent', /^\/v1\/agent\/(service|check|health|maintenance)/],
-    ['catalog', 'Catalog', /^\/v1\/(catalog|drains|history|callers)/],
+    ['catalog', 'Catalog', /^\/v1\/(catalog|drains|failover|history|callers)/],
     ['health', 'Health and prepared queries', /^\/v1\/(health|query)/],
     ['login', 'Logins and auth methods', /^\/v1\/acl\/(auth-method|binding-rule|log|oidc)/],
     ['acl', 'Access control', /^\/v1\/acl/],

@@ -18,7 +18,7 @@ function withWeb(dc: Sites, script: () => Promise<void>): Promise<void> {
 }
 
 /** The simulator does not compress snapshots. */
-const storedKeys = async (dc: Sites) =>
+const storedKeys = async (dc: Sites): Promise<string[]> =>
   Buffer.from(await dc.snapshot(dc.servers[0]!))
     .toString('latin1')
     .match(/proconsul-failover[:-]\w*/g) ?? []

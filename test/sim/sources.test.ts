@@ -1,9 +1,11 @@
 /** DNS, a watch, `?cached` and the last known answer of one service and token share a subscription and a copy. */
+
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { AgentCache } from '../../src/agent/reads/cache.ts'
 import { Answers } from '../../src/agent/reads/last-known/answers.ts'
 import { Publisher } from '../../src/agent/server/subscribe/publisher.ts'
+import { UNLESS_HEALTHY } from '../../src/model/sites/failover.ts'
 import { Datacenter, ROOT, runIn } from './agents/datacenter.ts'
 import { bodyOf } from './agents/machine.ts'
 
@@ -61,7 +63,8 @@ function consume(t: TestContext, dc: Datacenter, Token: string) {
     },
     /** How many lists of instances the four hold. */
     async copies(): Promise<number> {
-      const viewed = await dc.client.call('Health.ServiceNodes', { ServiceName: 'web', Token, AllowStale: true })
+      const asDns = { ServiceName: 'web', Token, AllowStale: true, Failover: UNLESS_HEALTHY }
+      const viewed = await dc.client.call('Health.ServiceNodes', asDns)
       const cached = await gets.mock.calls.findLast(({ arguments: [method] }) => method === 'Health.ServiceNodes')!
         .result
       const lastKnown = puts.mock.calls.at(-1)!.result!.result

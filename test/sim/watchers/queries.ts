@@ -82,6 +82,7 @@ export const WITH_MANY_OPTIONS: readonly Method[] = [
   'Catalog.ServiceNodes',
   'Health.ServiceNodes',
   'KVS.List',
+  'PreparedQuery.Get',
 ]
 
 export const QUERIES: { [M in Method]?: (gen: Gen) => Partial<Args<M>> } = {

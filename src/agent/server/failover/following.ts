@@ -1,11 +1,16 @@
-/** One leadership's following of the failover targets: performs the effects of core/failover/targets.ts. */
+/** One leadership's following of the failover targets: performs the effects of core/leader/failover-targets.ts. */
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { CollectedGauges } from '../../../base/metrics/metrics.ts'
 import type { Slices } from '../../../base/slices.ts'
 import type { Index, Instant, Millis } from '../../../base/text/units.ts'
-import { orphanWrites, type RowWrite, stateWrites } from '../../../core/failover/rows.ts'
-import { FailoverTargets, HOLD_MS, type TargetsEffect, type TargetsInput } from '../../../core/failover/targets.ts'
+import { orphanWrites, type RowWrite, stateWrites } from '../../../core/leader/failover-rows.ts'
+import {
+  FailoverTargets,
+  HOLD_MS,
+  type TargetsEffect,
+  type TargetsInput,
+} from '../../../core/leader/failover-targets.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import { declarations } from '../../../core/store/sites/declarations.ts'
 import { declaredIn, hasFailovers, ownerOfRow, servedTargets } from '../../../core/store/sites/failover.ts'

@@ -1,11 +1,11 @@
-/** The calls to one target, and the storing of their replies. core/failover/targets.ts decides when. */
+/** The calls to one target, and the storing of their replies. core/leader/failover-targets.ts decides when. */
 
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Slices } from '../../../base/slices.ts'
 import { type Index, type Instant, type Millis, NANOS_PER_MS } from '../../../base/text/units.ts'
-import { isTargetOf, type RowWrite, updateWrites } from '../../../core/failover/rows.ts'
-import { SILENCE_MS, type TargetsInput, WAIT_MS } from '../../../core/failover/targets.ts'
+import { isTargetOf, type RowWrite, updateWrites } from '../../../core/leader/failover-rows.ts'
+import { SILENCE_MS, type TargetsInput, WAIT_MS } from '../../../core/leader/failover-targets.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import { fold } from '../../../core/store/engine/tables.ts'
 import { declarations, findDeclaration } from '../../../core/store/sites/declarations.ts'

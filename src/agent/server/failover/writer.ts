@@ -1,7 +1,7 @@
 /** Plans and proposes rows of the system metadata, one plan at a time, so that each sees the writes of the last. */
 import { ignoreError } from '../../../base/ignore-error.ts'
 import type { Slices } from '../../../base/slices.ts'
-import type { RowWrite } from '../../../core/failover/rows.ts'
+import type { RowWrite } from '../../../core/leader/failover-rows.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'

@@ -7,6 +7,7 @@
  *   held:      skipped, but its rows are kept, so that its return costs no more than the changes since
  *   empty:     skipped, without rows
  */
+import { assert } from '../../base/assert.ts'
 import type { Core, Tick } from '../../base/core.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 
@@ -77,10 +78,6 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
     return [...this.#targets].filter(([, target]) => isServed(target)).map(([datacenter]) => datacenter)
   }
 
-  phases(): [datacenter: string, phase: Phase][] {
-    return [...this.#targets].map(([datacenter, { phase }]) => [datacenter, phase])
-  }
-
   keepsRows(datacenter: string): boolean {
     return (this.#targets.get(datacenter)?.phase ?? 'empty') !== 'empty'
   }
@@ -108,14 +105,18 @@ export class FailoverTargets implements Core<TargetsInput, TargetsEffect> {
   wakeAt(): Instant | null {
     const times = [...this.#targets.values()].flatMap((target) => [target.callAt, this.#demotionAt(target)])
     if (this.#mayVouch()) times.push(this.#vouchAt)
-    const at = Math.min(...times.filter((time) => time !== undefined))
+    const at = times.reduce<Instant>((first, time) => Math.min(first, time ?? first), Number.POSITIVE_INFINITY)
     return Number.isFinite(at) ? at : null
   }
 
   check(): void {
-    for (const [datacenter, { phase, callAt, silentSince }] of this.#targets) {
-      if (callAt === undefined && (silentSince !== undefined || phase === 'empty'))
-        throw new Error(`the reply of ${datacenter} is being stored, although it is silent or has no rows`)
+    for (const { phase, callAt, silentSince, isWaiting } of this.#targets.values()) {
+      const isStoring = callAt === undefined
+      assert(
+        !isStoring || (silentSince === undefined && phase !== 'empty'),
+        'a target that has answered keeps its rows',
+      )
+      assert(!isWaiting || silentSince !== undefined, 'a call in flight counts as silence')
     }
   }
 

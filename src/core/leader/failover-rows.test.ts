@@ -5,7 +5,7 @@ import { aCheck, aRegistration, aService, makeCluster } from '../../../test/supp
 import { drain } from '../../base/slices.ts'
 import { failoverError, type ServiceUpdate, UNLESS_HEALTHY } from '../../model/sites/failover.ts'
 import { declareCommand } from '../store/sites/declarations.ts'
-import { orphanWrites, type RowWrite, updateWrites } from './rows.ts'
+import { orphanWrites, type RowWrite, updateWrites } from './failover-rows.ts'
 
 const WEB = { Service: 'web', Datacenters: ['dc2'], Nearest: false, Tags: [] }
 
