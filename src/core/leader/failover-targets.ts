@@ -7,9 +7,9 @@
  *   held:      skipped, but its rows are kept, so that its return costs no more than the changes since
  *   empty:     skipped, without rows
  */
-import { assert } from '../../../base/assert.ts'
-import type { Core, Tick } from '../../../base/core.ts'
-import type { Instant, Millis } from '../../../base/text/units.ts'
+import { assert } from '../../base/assert.ts'
+import type { Core, Tick } from '../../base/core.ts'
+import type { Instant, Millis } from '../../base/text/units.ts'
 
 /** How long a call waits for a change. Its reply is also the sign of life. */
 export const WAIT_MS: Millis = 1_500
