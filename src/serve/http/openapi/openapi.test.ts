@@ -147,7 +147,7 @@ suite('OpenAPI document', () => {
     const operations = ROUTES.flatMap(operationsOf)
       .filter(({ operation: { body = 'text' } }) => !['text', 'binary'].includes(body))
       .filter(({ pattern }) => !/^\/v1\/(acl|internal\/acl|agent\/token|agent\/connect|connect\/ca)\b/.test(pattern))
-    assert.equal(operations.length, 27)
+    assert.equal(operations.length, 28)
     for (const { method, path } of operations) {
       const bodies = described.fullBodies(`${method} ${path}`)
       assert.ok(bodies.length > 0, path)
