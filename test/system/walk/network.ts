@@ -31,10 +31,10 @@ export class Network {
   cutPartially(some: readonly string[], others: readonly string[], port: number | undefined): void {
     const [near, far] = [some.join(', '), others.join(', ')]
     const only = (side: string) => (port === undefined ? '' : `tcp ${side} ${port} `)
-    this.#partialRules = [
+    this.#partialRules.push(
       `ip saddr { ${near} } ip daddr { ${far} } ${only('dport')}drop`,
       `ip saddr { ${far} } ip daddr { ${near} } ${only('sport')}drop`,
-    ]
+    )
     this.#writeRules()
   }
 

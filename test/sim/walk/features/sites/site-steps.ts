@@ -89,6 +89,8 @@ async function cutWan(walk: Walk, [how]: string[]): Promise<string | undefined> 
   federation.wanCut = site.servers[0]!.cut = { since: walk.now, until: Number.POSITIVE_INFINITY }
   if (how === 'reject') driver.reject!(inside, outside)
   else driver.cutPartially(inside, outside, how === 'hang' ? RPC_PORT : undefined)
+  // For real processes, a port is that of the second group.
+  if (how === 'hang') driver.cutPartially(outside, inside, RPC_PORT)
   failovers.sweepAfter(BOUNDS_MS.skip + BOUNDS_MS.failover)
   return undefined
 }
