@@ -10,6 +10,7 @@ import type {
   HistoryEvent,
   HistoryStatus,
   KeyringResponse,
+  KVReplication,
   LinkReport,
   Node,
   NodeService,
@@ -168,6 +169,7 @@ export interface Facts {
   peerings?: Peering[]
   federation?: Federation
   policies?: { ID: string; Name: string; words: UnknownRuleWord[]; emptyNames?: EmptyNameRule[] }[]
+  copies?: KVReplication[]
   failing?: Failing
   autopilotSettings?: AutopilotConfiguration
   /** What the agent has, and what the catalog has for its node. */

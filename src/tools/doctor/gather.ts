@@ -20,6 +20,7 @@ import {
   readRegistered,
   readUpstreams,
 } from './gather-catalog.ts'
+import { readCopies } from './status/copies.ts'
 import { readFederation, readWithoutToken } from './status/federation.ts'
 import { isDenial, isTimeout, Reads, readFailing } from './status/read.ts'
 
@@ -188,6 +189,7 @@ async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads
   const { operator } = consul
   const hasAcls = self?.DebugConfig.ACLsEnabled !== false
   const isEncrypted = self?.Stats.serf_lan?.encrypted !== 'false'
+  const copies = readCopies(consul, reads, options)
   const result = <T>({ value }: { value: T }) => value
   const autopilotSettings = reads.attempt("autopilot's settings", 'operator:read', operator.autopilot(options))
   const [autopilot, replicas, backups, keyring, roots, peerings, federation, policies, failing, history] =
@@ -208,6 +210,7 @@ async function readFromLeader(consul: Consul, self: AgentSelf | undefined, reads
   return {
     autopilot,
     autopilotSettings: await autopilotSettings,
+    copies: await copies,
     replicas,
     backups,
     keyring,
