@@ -6,6 +6,7 @@ import { DiskHung, HUNG_MS, SYSTEM_CLOCK } from '../../host/disk/hang-watch.ts'
 import { hangingDisk } from '../../host/disk/hanging.testing.ts'
 import { memoryDisk } from '../../host/disk/memory.ts'
 import { watchDisk } from '../../host/disk/watched-disk.ts'
+import { fileName } from './file-names.ts'
 import { localFiles, STATE_WAIT_MS } from './files.ts'
 
 test('files with names from older Consul versions are loaded, and stay deleted after deregistration', async () => {
@@ -71,6 +72,41 @@ test('heartbeats do not wait for a hung disk, which later gets only the newest s
   await resume()
   assert.equal(started.length, 2)
   assert.deepEqual((await files.read()).states, [{ ticket: 3 }])
+})
+
+const renewal = (id: string, n: number) => [{ folder: 'checks/state', id, value: { id, n }, isRenewal: true } as const]
+
+test('a renewal waits for no write, and is written after every other change', async () => {
+  const { disk, clock, hang, resume, started } = hangingDisk()
+  const files = localFiles(disk, clock, silentLog)
+  hang()
+  for (const [ticket, id] of ['a', 'b', 'b', 'gone'].entries()) {
+    files.store(renewal(id, ticket), ticket)
+    await files.written(ticket)
+  }
+  files.store([{ folder: 'checks/state', id: 'changed', value: {} }])
+  files.store([{ folder: 'checks/state', id: 'gone' }])
+  await resume()
+  await files.close()
+  assert.deepEqual(started, ['a', 'changed', 'gone', 'b'].map((id) => fileName('checks/state', id)))
+  assert.deepEqual(new Set((await files.read()).states), new Set([{ id: 'a', n: 0 }, { id: 'b', n: 2 }, {}]))
+})
+
+test('a renewal waits for the status that it repeats, and a shutdown stores it', async () => {
+  const { disk, clock, hang, resume, pass } = hangingDisk()
+  const files = localFiles(disk, clock, silentLog)
+  const acknowledged: number[] = []
+  hang()
+  for (const [ticket, id] of ['running', 'queued'].entries()) {
+    files.store([{ folder: 'checks/state', id, value: {} }])
+    files.store(renewal(id, 1), ticket)
+    void files.written(ticket).then(() => acknowledged.push(ticket))
+  }
+  await pass(STATE_WAIT_MS - 1)
+  assert.deepEqual(acknowledged, [])
+  await Promise.all([files.close(), resume()])
+  assert.deepEqual(acknowledged, [0, 1])
+  assert.deepEqual(new Set((await files.read()).states), new Set([{ id: 'running', n: 1 }, { id: 'queued', n: 1 }]))
 })
 
 test('a state that is saved after its removal is kept', async () => {

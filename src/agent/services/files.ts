@@ -1,7 +1,8 @@
 /**
  * Queues the changes of persisted registrations, and stores those of each request as one transaction (journal.ts). The
  * state of a TTL check only spares it a critical status after a restart, so it is no part of a transaction, and a
- * heartbeat neither fails with the disk nor waits long for it.
+ * heartbeat neither fails with the disk nor waits long for it. One that only renews a stored status does not wait at
+ * all, and is written when nothing else is: a crash before that leaves the same status with its previous expiry.
  */
 import type { Log } from '../../base/logging/log.ts'
 import type { Millis } from '../../base/text/units.ts'
@@ -13,7 +14,7 @@ import { fileName } from './file-names.ts'
 import { type Failure, fileWriter, type SmallFiles } from './file-writer.ts'
 import { type Contents, onlyRemoves } from './journal.ts'
 
-/** On a healthy disk, the state of a check is durable when its heartbeat is acknowledged. */
+/** On a healthy disk, a new status of a check is durable when its heartbeat is acknowledged. */
 export const STATE_WAIT_MS: Millis = 100
 
 export interface LocalFiles {
@@ -35,6 +36,7 @@ export interface LocalFiles {
 interface Batch {
   definitions: Contents
   states: Contents
+  isRenewal?: true
   done: Promise<Failure>
   finish(failure?: Failure): void
 }
@@ -45,7 +47,9 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
   const queue = new Set<Batch>()
   /** Those of heartbeats, by file. A heartbeat replaces the value, which bounds the queue. */
   const heartbeats = new Map<string, Batch>()
-  const byTicket = new Map<number, Batch>()
+  /** The newest renewal of each file. */
+  const renewals: Contents = new Map()
+  const byTicket = new Map<number, Batch | 'renewal'>()
   let running: Batch | undefined
   let lastRegistration: Promise<unknown> = Promise.resolve()
   /** While the disk hangs, requests fail at once. Their changes and rollbacks merge into one batch for its return. */
@@ -58,7 +62,9 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
       contents.set(fileName(folder, id), value === undefined ? null : JSON.stringify(value))
     }
     const isBeat = isHeartbeat(batch)
+    if (isBeat && changes[0]!.isRenewal) return renew(batch.states, ticket)
     for (const [name, text] of batch.states) {
+      renewals.delete(name)
       // A later state must be written after the removal.
       if (!isBeat) heartbeats.delete(name)
       else if (hang === undefined) {
@@ -72,6 +78,16 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
     enqueue(batch)
   }
 
+  function renew(states: Contents, ticket?: number): void {
+    for (const [name, text] of states) {
+      renewals.set(name, text)
+      // The status that it renews may still be on its way.
+      const pending = heartbeats.get(name) ?? (running?.states.has(name) && !running.isRenewal ? running : undefined)
+      if (ticket !== undefined) byTicket.set(ticket, pending ?? 'renewal')
+    }
+    if (running === undefined) void drain()
+  }
+
   function enqueue(batch: Batch): void {
     if (hang !== undefined) {
       merge(hang.backlog, batch)
@@ -82,12 +98,22 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
   }
 
   async function drain(): Promise<void> {
-    for (running of queue) {
-      queue.delete(running)
+    for (running = takeNext(); running !== undefined; running = takeNext()) {
       for (const name of running.states.keys()) if (heartbeats.get(name) === running) heartbeats.delete(name)
       running.finish(await write(running))
     }
-    running = undefined
+  }
+
+  function takeNext(): Batch | undefined {
+    for (const batch of queue) {
+      queue.delete(batch)
+      return batch
+    }
+    for (const [name, text] of renewals) {
+      renewals.delete(name)
+      return { ...newBatch(), states: new Map([[name, text]]), isRenewal: true }
+    }
+    return undefined
   }
 
   async function write(batch: Batch): Promise<Failure> {
@@ -123,6 +149,7 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
     async written(ticket = -1) {
       const batch = byTicket.get(ticket)
       byTicket.delete(ticket)
+      if (batch === 'renewal') return
       if (batch === undefined) await lastRegistration
       else if (isHeartbeat(batch)) await settledWithin(clock, STATE_WAIT_MS, batch.done)
       else {
@@ -131,6 +158,8 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
       }
     },
     async close() {
+      enqueue({ ...newBatch(), states: new Map(renewals) })
+      renewals.clear()
       store([])
       await lastRegistration
       writer.close()

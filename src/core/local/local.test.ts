@@ -358,6 +358,22 @@ suite('local: TTL checks', () => {
     assert.equal(bench.read()[0], 'warn Check missed TTL, is now critical {"check":"ttl"}')
   })
 
+  test('only an update that repeats the stored status is a renewal, and one that changes nothing is not stored', () => {
+    const bench = started()
+    function stores(status: string, date: number, output = ''): string | undefined {
+      bench.request({ kind: 'update-check', id: 'ttl', status, output, date }).settle()
+      return bench.read().find((line) => line.endsWith('checks/state ttl'))?.split(' ')[0]
+    }
+    assert.equal(stores('critical', 0), 'persist')
+    assert.equal(stores('passing', 0), 'persist')
+    assert.equal(stores('passing', 999), undefined)
+    assert.equal(stores('passing', 999, 'other'), 'renew')
+    assert.equal(stores('passing', 1_000, 'other'), 'renew')
+    bench.wake().settle()
+    assert.match(state(bench), /TTL expired/)
+    assert.equal(stores('passing', 20_000), 'persist')
+  })
+
   test('a check that was never updated expires without earlier output', () => {
     const bench = started()
     bench.wake()

@@ -220,8 +220,8 @@ export class Harness {
     }
   }
 
-  #store({ folder, id, value }: FileChange): void {
-    this.lines.push(`${value === undefined ? 'forget' : 'persist'} ${folder} ${id}`)
+  #store({ folder, id, value, isRenewal }: FileChange): void {
+    this.lines.push(`${value === undefined ? 'forget' : isRenewal ? 'renew' : 'persist'} ${folder} ${id}`)
     if (value === undefined) this.files.delete(`${folder} ${id}`)
     else this.files.set(`${folder} ${id}`, JSON.parse(JSON.stringify(value)))
   }

@@ -112,6 +112,7 @@ export class Local implements Core<LocalInput, LocalEffect> {
       settings: { ...settings, meta: withBuiltinMeta(settings.meta, settings.version) },
       emit: (effect) => this.#effects.push(effect),
       persist: (folder, id, value) => this.#changeFile({ folder, id, value }),
+      renew: (id, value) => this.#changeFile({ folder: 'checks/state', id, value, isRenewal: true }),
       forget: (folder, id) => this.#changeFile({ folder, id }),
       log: (level, message, fields = {}, part) =>
         this.#effects.push({ kind: 'log', part: part ?? '', level, message, fields }),

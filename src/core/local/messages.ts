@@ -245,6 +245,8 @@ export interface FileChange {
   id: string
   /** Without one, the file is removed. */
   value?: unknown
+  /** The state of a TTL check whose file has this status already. No request waits for it. */
+  isRenewal?: true
 }
 
 export type LocalEffect =
@@ -283,5 +285,7 @@ export interface LocalContext {
   /** Write and delete a file of the data directory, if there is one. */
   persist(folder: PersistFolder, id: string, value: unknown): void
   forget(folder: PersistFolder, id: string): void
+  /** See `FileChange.isRenewal`. */
+  renew(check: string, state: unknown): void
   log(level: Level, message: string, fields?: Fields, part?: 'anti_entropy'): void
 }

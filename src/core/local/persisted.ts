@@ -59,7 +59,15 @@ export function persistedCheck(check: HealthCheck, run: CheckSettings, token: st
 }
 
 /** @param expires when the status expires */
-export function persistedState(id: string, status: string, output: string, expires: WallMs): unknown {
+interface PersistedState {
+  CheckID: string
+  Status: string
+  Output: string
+  /** Unix time in seconds. */
+  Expires: number
+}
+
+export function persistedState(id: string, status: string, output: string, expires: WallMs): PersistedState {
   return { CheckID: id, Status: status, Output: output, Expires: Math.floor(expires / 1000) }
 }
 

@@ -195,14 +195,15 @@ export class Registry {
 
   /** Updates a TTL check. */
   report(now: Instant, id: string, status: string, output: string, date: WallMs): Rejection {
-    const storedOutput = this.#checks.report(now, id, status, output)
     const entry = this.#state.check(id)
+    const isRenewal = entry?.check.Status === status && entry.stored?.status === status
+    const lastOutput = entry?.lastOutput
+    const storedOutput = this.#checks.report(now, id, status, output)
     if (storedOutput === undefined || entry === undefined) return `CheckID ${quoteGo(id)} does not have associated TTL`
-    this.#context.persist(
-      'checks/state',
-      id,
-      persistedState(id, status, storedOutput, date + entry.run.TTL / NANOS_PER_MS),
-    )
+    const file = persistedState(id, status, storedOutput, date + entry.run.TTL / NANOS_PER_MS)
+    if (!isRenewal) this.#context.persist('checks/state', id, file)
+    else if (file.Expires !== entry.stored?.expires || storedOutput !== lastOutput) this.#context.renew(id, file)
+    entry.stored = { status, expires: file.Expires }
     return undefined
   }
 

@@ -69,6 +69,8 @@ export interface CheckEntry {
   hasUnsentFailure?: boolean
   /** The output of a TTL check's last update. */
   lastOutput: string
+  /** What that update has stored: its status, and the end of its TTL in Unix seconds. */
+  stored?: { status: string; expires: number }
   /** The service is deregistered after the check has been critical this long; 0 means never. */
   reapAfterMs: Millis
 }
