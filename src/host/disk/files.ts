@@ -5,7 +5,7 @@ import { appendFile, type FileHandle, open, readdir, readFile } from 'node:fs/pr
 import { dirname, join, resolve } from 'node:path'
 import { assert } from '../../base/assert.ts'
 import { ignoreError } from '../../base/ignore-error.ts'
-import { rename, rm, syncFolder } from '../process/platform/files.ts'
+import { rename, rm, syncFolder, unlink } from '../process/platform/files.ts'
 import { diskError, hasCode } from './error.ts'
 import { makeFolders } from './folders.ts'
 
@@ -61,8 +61,7 @@ export function openFiles(root: string): Files {
   async function write(name: string, bytes: Uint8Array): Promise<void> {
     const path = pathOf(name)
     try {
-      await makeFoldersDurably(dirname(path), FOLDER_MODE)
-      await writeFileDurably(path, bytes)
+      await inFolder(path, () => writeFileDurably(path, bytes))
     } catch (error) {
       throw diskError(`file "${path}"`, error)
     }
@@ -83,8 +82,7 @@ export function openFiles(root: string): Files {
       serialize(name, async () => {
         const path = pathOf(name)
         try {
-          await makeFoldersDurably(dirname(path), FOLDER_MODE)
-          await appendFile(path, bytes, { mode: FILE_MODE })
+          await inFolder(path, () => appendFile(path, bytes, { mode: FILE_MODE }))
         } catch (error) {
           throw diskError(`file "${path}"`, error)
         }
@@ -94,7 +92,10 @@ export function openFiles(root: string): Files {
       serialize(name, async () => {
         const path = pathOf(name)
         try {
-          await rm(path, { force: true })
+          // A removal that is repeated after a failed fsync finds no file, and must sync all the same.
+          await unlink(path).catch((error: unknown) => {
+            if (!hasCode(error, 'ENOENT')) throw error
+          })
           await syncFolder(dirname(path))
         } catch (error) {
           if (!hasCode(error, 'ENOENT')) throw diskError(`file "${path}"`, error)
@@ -118,6 +119,17 @@ export function openFiles(root: string): Files {
     async settled() {
       await Promise.allSettled(pendingByName.values())
     },
+  }
+}
+
+/** Creates the file's directory if `write` finds none. */
+async function inFolder(path: string, write: () => Promise<void>): Promise<void> {
+  try {
+    await write()
+  } catch (error) {
+    if (!hasCode(error, 'ENOENT')) throw error
+    await makeFoldersDurably(dirname(path), FOLDER_MODE)
+    await write()
   }
 }
 

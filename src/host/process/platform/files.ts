@@ -4,7 +4,7 @@
  */
 
 import { constants, type RmOptions } from 'node:fs'
-import { open, rename as renameOnce, rm as rmOnce } from 'node:fs/promises'
+import { open, rename as renameOnce, rm as rmOnce, unlink as unlinkOnce } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
 import { codeOf } from '../../../base/errno.ts'
 import { ignoreError } from '../../../base/ignore-error.ts'
@@ -34,6 +34,9 @@ export async function retryWhileInUse(
 export const rename = (from: string, to: string) => retryWhileInUse(() => renameOnce(from, to))
 
 export const rm = (path: string, options: RmOptions) => retryWhileInUse(() => rmOnce(path, options))
+
+/** For a file. `rm` would first look at it twice. */
+export const unlink = (path: string) => retryWhileInUse(() => unlinkOnce(path))
 
 /** Fsyncs a directory, making its added and removed entries durable. */
 export async function syncFolder(path: string): Promise<void> {
