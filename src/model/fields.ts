@@ -262,10 +262,12 @@ function fillDefaults(field: Field, part: unknown): unknown {
       return part === undefined || part === null ? null : fillDefaults(field.of, part)
     case 'struct': {
       const given = (part ?? {}) as Record<string, unknown>
-      const entries = Object.entries(field.fields)
-        .filter(([name, each]) => !each.sparse || given[name] !== undefined)
-        .map(([name, each]) => [name, fillDefaults(each, given[name])])
-      return { ...given, ...Object.fromEntries(entries) }
+      const filled = { ...given }
+      for (const name in field.fields) {
+        const each = field.fields[name]!
+        if (!each.sparse || given[name] !== undefined) filled[name] = fillDefaults(each, given[name])
+      }
+      return filled
     }
     default:
       return part ?? zeroOf(field)
