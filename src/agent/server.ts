@@ -200,7 +200,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     ...(enrollment?.handlers ?? unenrolledHandlers(nodeName, acls.authorize)),
   }
   dispatch.register(handlers, agentless.immediateHandlers)
-  startMonitors(agent, { raft, pools, dispatch, leader, internalToken })
+  startMonitors(agent, { raft, pools, leader })
   const restartRole = serverRestartRole(agent, { raft, pools, pool: forwarding.pool, rpc })
   await openChecker(agent, { caller: dispatch, token: () => serverManagementToken(raft.store) })
   await pools.resume()

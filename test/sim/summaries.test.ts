@@ -10,7 +10,8 @@ import { methods } from '../../src/core/methods/index.ts'
 import type { FoundOf, Read } from '../../src/core/methods/table.ts'
 import { catalogOverview } from '../../src/core/store/catalog/catalog-overview.ts'
 import { services } from '../../src/core/store/catalog/catalog-reads.ts'
-import { serviceUsage } from '../../src/core/store/catalog/usage.ts'
+import { INSTANCE_KINDS, serviceUsage } from '../../src/core/store/catalog/usage.ts'
+import { fold, nameStem } from '../../src/core/store/engine/tables.ts'
 import type { ReadTxn } from '../../src/core/store/engine/rows.ts'
 import type { Store } from '../../src/core/store/store.ts'
 import { NO_SERVICE } from '../../src/model/catalog/catalog.ts'
@@ -68,7 +69,7 @@ function compareSummaries(txn: ReadTxn, token: string): void {
 }
 
 function counts(txn: ReadTxn) {
-  return [drain(catalogOverview(txn)), drain(serviceUsage(txn)), Object.entries(drain(services(txn)).Services)]
+  return [drain(catalogOverview(txn)), Object.entries(drain(services(txn)).Services)]
 }
 
 /** Without the rows of the index table, nothing is reused. */
@@ -80,7 +81,18 @@ function uncached(txn: ReadTxn): ReadTxn {
 function compareCounts(txn: ReadTxn): void {
   assert.deepEqual(counts(txn), counts(uncached(txn)))
   const rows = [...txn.prefix('services', '')]
-  assert.equal(drain(serviceUsage(txn)).usage.ServiceInstances, rows.length)
+  const countOf = (matches: (service: (typeof rows)[number]['Service']) => boolean) =>
+    rows.filter(({ Service }) => matches(Service)).length
+  assert.deepEqual(serviceUsage(txn).usage, {
+    Services: new Set(rows.map(({ Service }) => fold(nameStem(Service.Service)))).size,
+    ServiceInstances: rows.length,
+    BillableServiceInstances: countOf(({ Kind, Service }) => Kind === '' && Service !== 'consul'),
+    Nodes: [...txn.prefix('nodes', '')].length,
+    ConnectServiceInstances: {
+      ...Object.fromEntries(INSTANCE_KINDS.map((kind) => [kind, countOf(({ Kind }) => Kind === kind)])),
+      'connect-native': countOf(({ Connect }) => Connect.Native),
+    },
+  })
   assert.deepEqual(new Set(Object.keys(drain(services(txn)).Services)), new Set(rows.map((row) => row.Service.Service)))
   const total = drain(catalogOverview(txn)).Checks?.reduce((sum, { Total }) => sum + Total, 0)
   assert.equal(total ?? 0, [...txn.prefix('checks', '')].length)

@@ -3,16 +3,12 @@ import { test } from 'node:test'
 import { Registry } from '../../base/metrics/metrics.ts'
 import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
-import type { Caller } from '../../model/rpc.ts'
+import { completeEntry } from '../../model/config-entries/config-entry.ts'
 import { measureUsage } from './usage-metrics.ts'
 
-function start(ServiceInstances: number) {
+function start() {
   const metrics = new Registry({ prefix: '', host: '', allow: [], block: [], allowByDefault: true }, 0)
   const store = makeStore(memoryRows())
-  const requests: string[] = []
-  const replies = {
-    'Operator.Usage': { Usage: { dc1: { Nodes: 3, Services: 2, ServiceInstances, ConnectServiceInstances: null } } },
-  }
   let due = () => {}
   const host = {
     now: () => 0,
@@ -28,15 +24,8 @@ function start(ServiceInstances: number) {
     datacenter: 'dc1',
     version: '1.16.4',
     store,
-    caller: {
-      call(method: keyof typeof replies) {
-        requests.push(method)
-        return Promise.resolve(replies[method])
-      },
-    } as unknown as Caller,
     members: () => [],
     health: async () => ({ Healthy: true, FailureTolerance: 1 }),
-    token: '',
   })
   const tick = async () => {
     due()
@@ -47,36 +36,33 @@ function start(ServiceInstances: number) {
       .series()
       .find((series) => series.name === name)
       ?.read()
-  return { store, requests, tick, value, stop }
+  return { store, metrics, tick, value, stop }
 }
 
-test('usage is recounted only after the catalog has changed', async () => {
-  const { store, requests, tick, value, stop } = start(7)
-  assert.ok(Number.isNaN(value('state.nodes')), 'no value before the first count')
+test('the catalog is reported from the first interval on, and keys at once', async () => {
+  const { store, tick, value, stop } = start()
+  store.apply(1, { type: 'Register', body: { Datacenter: 'dc1', Node: 'a', Address: '10.0.0.1' } })
+  assert.ok(Number.isNaN(value('state.nodes')))
   await tick()
-  await tick()
-  assert.deepEqual(requests, ['Operator.Usage'])
-  assert.deepEqual(
-    ['state.nodes', 'consul.state.services', 'state.service_instances', 'autopilot.healthy'].map(value),
-    [3, 2, 7, 1],
-  )
+  assert.deepEqual(['state.nodes', 'consul.state.services', 'autopilot.healthy'].map(value), [1, 0, 1])
   const DirEnt = { Key: 'a', Value: null, Flags: 0n, Session: '', LockIndex: 0, CreateIndex: 0, ModifyIndex: 0 }
-  store.apply(1, { type: 'KVS', body: { Op: 'set', DirEnt } } as never)
+  store.apply(2, { type: 'KVS', body: { Op: 'set', DirEnt } } as never)
   assert.equal(value('state.kv_entries'), 1)
   stop()
 })
 
-test('a large catalog that keeps changing is recounted less often', async () => {
-  for (const [instances, counts] of [
-    [7, 6],
-    [90_000, 2],
-  ] as const) {
-    const { store, requests, tick, stop } = start(instances)
-    for (let index = 1; index <= 6; index++) {
-      store.apply(index, { type: 'Register', body: { Datacenter: 'dc1', Node: `node-${index}`, Address: '10.0.0.1' } })
-      await tick()
-    }
-    assert.equal(requests.length, counts)
-    stop()
+test('the gauges of config entries scan them once per change', (t) => {
+  const { store, metrics, stop } = start()
+  const sumOf = (name: string) =>
+    metrics.series().reduce((sum, series) => sum + (series.name === name ? series.read() : 0), 0)
+  for (const [at, Name] of ['a', 'b'].entries()) {
+    const Entry = completeEntry({ Kind: 'service-defaults', Name })
+    store.apply(at + 1, { type: 'ConfigEntry', body: { Op: 'upsert', Entry } } as never)
+    const scans = store.read((txn) => t.mock.method(txn, 'prefix').mock)
+    for (let scrape = 0; scrape < 3; scrape++)
+      assert.deepEqual(['state.config_entries', 'state.unknown_config_entries'].map(sumOf), [at + 1, 0])
+    assert.equal(scans.callCount(), 1)
+    scans.restore()
   }
+  stop()
 })

@@ -17,6 +17,7 @@ export const discardingTxn: WriteTxn = {
   prefix: () => [],
   highestUnder: () => undefined,
   entries: () => new PackedEntries(),
+  counts: () => new Map(),
   by: () => [],
   tableIndex: () => 0,
   history: () => new History(),

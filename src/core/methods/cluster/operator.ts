@@ -8,7 +8,7 @@ import { serviceUsage } from '../../store/catalog/usage.ts'
 import { kvGet } from '../../store/kv/kv.ts'
 import { systemMetadata, systemMetadataIndex } from '../../store/system-metadata.ts'
 import { requirePermission } from '../errors.ts'
-import { type MethodTable, sliced } from '../table.ts'
+import type { MethodTable } from '../table.ts'
 import { featureGateMethods } from './feature-gates.ts'
 
 export const operatorMethods = {
@@ -71,9 +71,12 @@ export const operatorMethods = {
     },
   },
   // Usage of this datacenter only. The dispatcher queries the others.
-  'Operator.Usage': sliced<'Operator.Usage'>(function* (txn, args, authorizer) {
-    requirePermission(authorizer, 'operator', 'read', '')
-    const { index, usage } = yield* serviceUsage(txn)
-    return { Index: index, Usage: { [args.Datacenter ?? '']: usage } }
-  }),
+  'Operator.Usage': {
+    kind: 'read',
+    run(txn, args, authorizer) {
+      requirePermission(authorizer, 'operator', 'read', '')
+      const { index, usage } = serviceUsage(txn)
+      return { Index: index, Usage: { [args.Datacenter ?? '']: usage } }
+    },
+  },
 } satisfies Partial<MethodTable>

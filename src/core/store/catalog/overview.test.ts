@@ -48,7 +48,7 @@ function catalog() {
 
 suite('catalog statistics', () => {
   test('usage counts service names, instances by kind, and nodes', () => {
-    const { index, usage } = catalog().read((txn) => drain(serviceUsage(txn)))
+    const { index, usage } = catalog().read((txn) => serviceUsage(txn))
     assert.equal(index, 15)
     assert.deepEqual(usage, {
       Services: 3,

@@ -10,9 +10,11 @@ import { RowInterner } from '../catalog/intern.ts'
 import { type BulkDeleteLimits, PackedEntries } from '../kv/packed-entries.ts'
 import { TombstoneRows } from '../kv/tombstone-rows.ts'
 import { History, type HistoryView } from '../kv-history/history.ts'
+import { RowCounts } from './row-counts.ts'
 import { ObjectRows, type RowMap, type RowMapView } from './row-map.ts'
 import type {
   Change,
+  CountName,
   EntriesView,
   Freeze,
   Indexes,
@@ -34,6 +36,7 @@ type RowMaps = { [T in TableName]: RowMap<Tables[T]> }
 type RowMapViews = { [T in TableName]: RowMapView<Tables[T]> }
 type IndexMaps = { [I in IndexName]: RowMap<Tables[Indexes[I]]> }
 type IndexViews = { [I in IndexName]: RowMapView<Tables[Indexes[I]]> }
+type Counts = ReadonlyMap<CountName, number>
 
 function newTables(bulkDelete: BulkDeleteLimits | undefined): RowMaps {
   const plain = TABLE_NAMES.map((name) => [name, new ObjectRows()])
@@ -52,11 +55,17 @@ class Reader<H extends HistoryView> implements ReadTxn {
   protected readonly tables: RowMapViews
   protected readonly indexes: IndexViews
   private readonly kvHistory: H
+  private readonly totals: Counts
 
-  constructor(tables: RowMapViews, indexes: IndexViews, history: H) {
+  constructor(tables: RowMapViews, indexes: IndexViews, history: H, totals: Counts) {
+    this.totals = totals
     this.tables = tables
     this.indexes = indexes
     this.kvHistory = history
+  }
+
+  counts(): Counts {
+    return this.totals
   }
 
   history(): H {
@@ -92,6 +101,7 @@ class Reader<H extends HistoryView> implements ReadTxn {
 class Writer extends Reader<History> implements WriteTxn {
   private readonly maps: RowMaps
   private readonly indexMaps: IndexMaps
+  private readonly rowCounts: RowCounts
   private readonly interner = new RowInterner()
   /** Changes of the current write; undefined when they are not recorded and cannot be rolled back. */
   changes: Change[] | undefined = undefined
@@ -100,7 +110,9 @@ class Writer extends Reader<History> implements WriteTxn {
   lastIndex: Tables['index'] | undefined = undefined
 
   constructor(maps: RowMaps, indexMaps: IndexMaps) {
-    super(maps, indexMaps, new History())
+    const rowCounts = new RowCounts()
+    super(maps, indexMaps, new History(), rowCounts.totals)
+    this.rowCounts = rowCounts
     this.maps = maps
     this.indexMaps = indexMaps
   }
@@ -141,6 +153,7 @@ class Writer extends Reader<History> implements WriteTxn {
       return
     }
     rows.deleteUnder(prefix, (key, before) => {
+      this.rowCounts.replace(table, before, undefined)
       for (const index of indexes) {
         const oldKey = index.key(before)
         if (oldKey !== undefined) this.indexMaps[index.name].delete(oldKey)
@@ -187,6 +200,7 @@ class Writer extends Reader<History> implements WriteTxn {
     const row = this.intern(table, given)
     const rows = this.maps[table]
     const before = rows.set(key, row)
+    this.rowCounts.replace(table, before, row)
     for (const index of TABLES[table].indexes) {
       const map = this.indexMaps[index.name] as unknown as RowMap<Tables[T]>
       const newKey = index.key(row)
@@ -209,6 +223,7 @@ class Writer extends Reader<History> implements WriteTxn {
     if (table === 'index') this.lastIndex = undefined
     const before = this.maps[table].delete(key)
     if (before === undefined) return undefined
+    this.rowCounts.replace(table, before, undefined)
     for (const index of TABLES[table].indexes) {
       const oldKey = index.key(before)
       if (oldKey !== undefined) this.indexMaps[index.name].delete(oldKey)
@@ -222,6 +237,7 @@ interface Views {
   tables: RowMapViews
   indexes: IndexViews
   history: HistoryView
+  counts: Counts
   parts: { release(): void }[]
   snapshots: number
 }
@@ -230,7 +246,7 @@ class Snapshot extends Reader<HistoryView> implements RowsSnapshot {
   private views: Views | undefined
 
   constructor(views: Views) {
-    super(views.tables, views.indexes, views.history)
+    super(views.tables, views.indexes, views.history, views.counts)
     this.views = views
     views.snapshots += 1
   }
@@ -327,7 +343,8 @@ class MemoryRows implements Rows {
       Object.fromEntries(Object.entries(maps).map(([name, map]) => [name, freeze(map as RowMap<unknown>)]))
     const tables = views(this.tables) as unknown as RowMapViews
     const indexes = views(this.indexes) as unknown as IndexViews
-    return new Snapshot({ tables, indexes, history: history.view, parts, snapshots: 0 })
+    const counts = new Map(this.writer.counts())
+    return new Snapshot({ tables, indexes, history: history.view, counts, parts, snapshots: 0 })
   }
 
   get isFrozen(): boolean {

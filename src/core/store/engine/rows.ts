@@ -148,6 +148,15 @@ export interface Indexes {
 }
 export type IndexName = keyof Indexes
 
+/** See row-counts.ts. Service names are counted without regard to case. */
+export type CountName =
+  | 'nodes'
+  | 'service names'
+  | 'instances'
+  | 'billable instances'
+  | `instances of ${string}`
+  | `entries of ${string}`
+
 /**
  * A consistent view. Iterables are lazy and valid until the transaction ends. Inside a write they resume after the last
  * row returned, so rows may be put and deleted during iteration.
@@ -171,6 +180,8 @@ export interface ReadTxn {
   by<I extends IndexName>(index: I, prefix: string, after?: string): Iterable<Tables[Indexes[I]]>
   /** Returns an entry of the index table, or 0 if it does not exist. */
   tableIndex(name: string): number
+  /** The counts of the local catalog and of config entries. They are not watched, and one that is absent is 0. */
+  counts(): ReadonlyMap<CountName, number>
   /** The KV history. It is not a table: it has no watches, and its changes are neither listed nor rolled back. */
   history(): HistoryView
 }

@@ -51,6 +51,10 @@ export class TracingTxn implements ReadTxn {
     return this.txn.highestUnder(prefix, known, table)
   }
 
+  counts(): ReturnType<ReadTxn['counts']> {
+    return this.txn.counts()
+  }
+
   entries(): EntriesView {
     return this.txn.entries()
   }

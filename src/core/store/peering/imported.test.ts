@@ -68,7 +68,7 @@ suite('imported catalogs', () => {
       [1, 2, 3],
     )
     assert.equal(
-      store.read((txn) => drain(serviceUsage(txn)).usage.Nodes),
+      store.read((txn) => serviceUsage(txn).usage.Nodes),
       1,
     )
   })

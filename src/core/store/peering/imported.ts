@@ -76,6 +76,10 @@ class PeerRead<Txn extends ReadTxn> implements ReadTxn {
     return this.txn.highestUnder(prefix, known, table)
   }
 
+  counts(): ReturnType<ReadTxn['counts']> {
+    return this.txn.counts()
+  }
+
   entries(): EntriesView {
     return this.txn.entries()
   }
