@@ -362,7 +362,10 @@ suite('local: TTL checks', () => {
     const bench = started()
     function stores(status: string, date: number, output = ''): string | undefined {
       bench.request({ kind: 'update-check', id: 'ttl', status, output, date }).settle()
-      return bench.read().find((line) => line.endsWith('checks/state ttl'))?.split(' ')[0]
+      return bench
+        .read()
+        .find((line) => line.endsWith('checks/state ttl'))
+        ?.split(' ')[0]
     }
     assert.equal(stores('critical', 0), 'persist')
     assert.equal(stores('passing', 0), 'persist')

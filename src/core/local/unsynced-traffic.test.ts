@@ -41,7 +41,7 @@ class Crowd {
       const emit = (effect: LocalEffect) => {
         if (effect.kind === 'announce') this.sent.push({ at: this.#now, agent, text: effect.text! })
       }
-      const deps = { state, answers: { outageAt: () => 0 }, emit, log() {}, persist() {}, forget() {} }
+      const deps = { state, answers: { outageAt: () => 0 }, emit, log() {}, persist() {}, forget() {}, renew() {} }
       return new UnsyncedReporter({ ...deps, settings: { unsyncedTag } as unknown as LocalSettings }, random)
     })
   }
