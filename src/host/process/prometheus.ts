@@ -26,6 +26,8 @@ export function processText(): string {
 function processMetrics(): ProcessMetric[] {
   const { userCPUTime, systemCPUTime } = process.resourceUsage()
   const heap = getHeapStatistics()
+  const resident = residentBytes()
+  const limits = readLimits()
   const gauge = (name: string, help: string, value: number | undefined) => ({
     name,
     type: 'gauge' as const,
@@ -36,23 +38,27 @@ function processMetrics(): ProcessMetric[] {
     gauge('go_memstats_alloc_bytes', 'Bytes of allocated heap objects.', heap.used_heap_size),
     gauge('go_memstats_heap_alloc_bytes', 'Bytes of allocated heap objects.', heap.used_heap_size),
     gauge('go_memstats_heap_sys_bytes', 'Heap bytes obtained from the operating system.', heap.total_heap_size),
-    gauge('go_memstats_sys_bytes', 'Resident memory in bytes.', residentBytes()),
+    gauge('go_memstats_sys_bytes', 'Resident memory in bytes.', resident),
     {
       name: 'process_cpu_seconds_total',
       type: 'counter',
       help: 'User and system CPU time in seconds.',
       value: (userCPUTime + systemCPUTime) / 1e6,
     },
-    gauge('process_max_fds', 'Limit on open file descriptors.', limitOf('Max open files')),
+    gauge('process_max_fds', 'Limit on open file descriptors.', limitOf('Max open files', limits)),
     gauge('process_open_fds', 'Open file descriptors.', openFiles()),
-    gauge('process_resident_memory_bytes', 'Resident memory in bytes.', residentBytes()),
+    gauge('process_resident_memory_bytes', 'Resident memory in bytes.', resident),
     gauge(
       'process_start_time_seconds',
       'Process start time in seconds since the Unix epoch.',
       performance.timeOrigin / 1000,
     ),
     gauge('process_virtual_memory_bytes', 'Virtual memory in bytes.', addressSpace()),
-    gauge('process_virtual_memory_max_bytes', 'Limit on virtual memory in bytes.', limitOf('Max address space')),
+    gauge(
+      'process_virtual_memory_max_bytes',
+      'Limit on virtual memory in bytes.',
+      limitOf('Max address space', limits),
+    ),
   ]
 }
 
@@ -63,8 +69,9 @@ function read<T>(of: () => T): T | undefined {
 
 export const openFiles = () => read(() => readdirSync('/proc/self/fd').length)
 
-export function limitOf(name: string): number | undefined {
-  const limits = read(() => readFileSync('/proc/self/limits', 'utf8')) ?? ''
+const readLimits = () => read(() => readFileSync('/proc/self/limits', 'utf8')) ?? ''
+
+export function limitOf(name: string, limits = readLimits()): number | undefined {
   const soft = limits
     .split('\n')
     .find((line) => line.startsWith(name))

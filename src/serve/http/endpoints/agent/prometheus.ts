@@ -11,9 +11,9 @@ const TYPES = { gauge: 'gauge', counter: 'counter', sample: 'summary' }
 const QUANTILES = [0.5, 0.9, 0.99]
 
 /** Number of series written per event loop tick. */
-const SERIES_PER_TICK = 250
-/** Formatting a summary counts as this many series towards `SERIES_PER_TICK`. */
-const SAMPLE_COST = 25
+const SERIES_PER_TICK = 500
+/** Sorting this many values of a summary counts as one series. */
+const VALUES_PER_SERIES = 40
 
 /** @param list sorted by name */
 export function* prometheusText(
@@ -77,7 +77,7 @@ function* sumOf(
 }
 
 function metricName(name: string): string {
-  return name.replaceAll(/[^a-zA-Z0-9_:]/g, '_')
+  return name.replace(/[^\w:]/g, '_')
 }
 
 /** The series of one metric by the text of their labels. */
@@ -92,11 +92,16 @@ function* familiesOf(
   nameOf: (series: Series) => string,
 ): Generator<string, Map<string, Family>> {
   const families = new Map<string, Family>()
+  let [given, name] = ['', '']
   for (const [i, series] of list.entries()) {
     if ((i + 1) % SERIES_PER_TICK === 0) yield ''
     const value = currentValue(series)
     if (value === undefined && !(series.isDescribed && isAlone(list, i))) continue
-    const name = metricName(nameOf(series))
+    // The list is sorted, so the series of one metric follow each other.
+    if (nameOf(series) !== given) {
+      given = nameOf(series)
+      name = metricName(given)
+    }
     const family: Family = families.get(name) ?? new Map()
     const labels = labelText(series.labels)
     families.set(name, family.set(labels, { series, value: (family.get(labels)?.value ?? 0) + (value ?? 0) }))
@@ -111,8 +116,9 @@ function* formatSeries(list: readonly Series[], nameOf: (series: Series) => stri
     const { help, kind } = family.values().next().value!.series
     text += `# HELP ${name} ${help === '' ? name : help}\n# TYPE ${name} ${TYPES[kind]}\n`
     for (const [labels, { series, value }] of family) {
-      text += series.kind === 'sample' ? summary(name, series) : `${name}${labels} ${value}\n`
-      work += series.kind === 'sample' ? SAMPLE_COST : 1
+      const recent = series.kind === 'sample' ? series.recent() : undefined
+      text += recent === undefined ? `${name}${labels} ${value}\n` : summary(name, labels, series, recent)
+      work += 1 + (recent?.length ?? 0) / VALUES_PER_SERIES
       if (work < SERIES_PER_TICK) continue
       work = 0
       yield text
@@ -122,13 +128,13 @@ function* formatSeries(list: readonly Series[], nameOf: (series: Series) => stri
   yield text
 }
 
-function summary(name: string, series: Series): string {
-  const { labels, total } = series
-  const found = quantiles(series.recent(), QUANTILES)
-  const own = labelText(labels)
-  return QUANTILES.map((part, i) => `${name}${labelText({ ...labels, quantile: String(part) })} ${found[i]}\n`)
-    .concat(`${name}_sum${own} ${total.sum}\n`, `${name}_count${own} ${total.count}\n`)
-    .join('')
+/** @param labels as text */
+function summary(name: string, labels: string, { total }: Series, recent: readonly number[]): string {
+  const start = labels === '' ? `${name}{` : `${name}${labels.slice(0, -1)},`
+  let text = ''
+  for (const [i, value] of quantiles(recent, QUANTILES).entries())
+    text += `${start}quantile="${QUANTILES[i]}"} ${value}\n`
+  return `${text}${name}_sum${labels} ${total.sum}\n${name}_count${labels} ${total.count}\n`
 }
 
 /** Returns undefined if the series has no value. */
@@ -151,11 +157,18 @@ function isAlone(list: readonly Series[], at: number): boolean {
   return true
 }
 
+/** Most names and values, which need no escaping. */
+const PLAIN_NAME = /^\w*$/
+const PLAIN_VALUE = /^[ !#-[\]-~]*$/
+
 function labelText(labels: Labels): string {
-  const pairs = Object.entries(labels).map(
-    ([name, value]) => `${name.replaceAll(/[^a-zA-Z0-9_]/g, '_')}=${escapeLabel(value)}`,
-  )
-  return pairs.length === 0 ? '' : `{${pairs.join(',')}}`
+  let text = ''
+  for (const name in labels) {
+    const value = labels[name]!
+    text += `${text === '' ? '{' : ','}${PLAIN_NAME.test(name) ? name : name.replace(/\W/g, '_')}=`
+    text += PLAIN_VALUE.test(value) ? `"${value}"` : escapeLabel(value)
+  }
+  return text === '' ? '' : `${text}}`
 }
 
 function escapeLabel(value: string): string {
