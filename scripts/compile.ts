@@ -32,7 +32,6 @@ const newLoader = () =>
     cache: {
       read: () => undefined,
       onCompiled: (chunk, script) => void scripts.set(chunk, scripts.get(chunk) ?? script),
-      async close() {},
     },
     require: createRequire(start),
   })

@@ -13,20 +13,13 @@ export interface CodeCache {
   read(chunk: string): Buffer | undefined
   /** Called for each chunk that had no cache, or one that V8 rejected. */
   onCompiled?(chunk: string, script: Script): void
-  /** Later chunks are compiled from their source. */
-  close(): Promise<void>
+  /** Stores the caches of those chunks. Later chunks are compiled from their source. */
+  save?(): Promise<void>
 }
 
 /** The cache that the build has recorded (scripts/compile.ts). It needs no writable directory. */
-export function builtCodeCache(opened: Pack | undefined): CodeCache {
-  let pack = opened
-  return {
-    read: (chunk) => attempt(() => pack?.read(chunk)),
-    async close() {
-      pack?.close()
-      pack = undefined
-    },
-  }
+export function builtCodeCache(pack: Pack | undefined): CodeCache {
+  return { read: (chunk) => attempt(() => pack?.read(chunk)) }
 }
 
 const CHECKSUM_BYTES = 4
@@ -34,13 +27,13 @@ const CHECKSUM_BYTES = 4
 const OTHER_CACHES_MAX = 3
 
 /**
- * A cache in the user's directory, for a Node.js other than that of the build. Closing it adds the chunks that were
+ * A cache in the user's directory, for a Node.js other than that of the build. Saving it adds the chunks that were
  * missing. Each member begins with a checksum, because V8 would run damaged code.
  */
 export function userCodeCache(folder: string, file: string): CodeCache {
   const { crc32 } = process.getBuiltinModule('node:zlib')
   const path = `${folder}/${file}`
-  const saved = builtCodeCache(attempt(() => packOnDisk(path)))
+  let saved = attempt(() => packOnDisk(path))
   const compiled = new Map<string, Script>()
   let closing: Promise<void> | undefined
 
@@ -55,7 +48,8 @@ export function userCodeCache(folder: string, file: string): CodeCache {
     // This must precede the first `await`, after which the flags of V8 may have changed.
     const added = new Map([...compiled].map(([chunk, script]) => [chunk, memberOf(script)]))
     compiled.clear()
-    await saved.close()
+    saved?.close()
+    saved = undefined
     if (added.size === 0) return
     await addMembers(path, added)
     await removeOtherCaches(folder, file)
@@ -63,7 +57,7 @@ export function userCodeCache(folder: string, file: string): CodeCache {
 
   return {
     read(chunk) {
-      const member = saved.read(chunk)
+      const member = attempt(() => saved?.read(chunk))
       if (member === undefined || member.length <= CHECKSUM_BYTES) return undefined
       const code = member.subarray(CHECKSUM_BYTES)
       return member.readUInt32LE() === crc32(code) ? code : undefined
@@ -71,7 +65,7 @@ export function userCodeCache(folder: string, file: string): CodeCache {
     onCompiled(chunk, script) {
       if (closing === undefined) compiled.set(chunk, script)
     },
-    close() {
+    save() {
       closing ??= saveAndClose().catch(ignoreError('without the cache, the next start is merely slower'))
       return closing
     },

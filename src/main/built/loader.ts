@@ -2,6 +2,7 @@
  * Loads the chunks of the built command. The build splits the program at every dynamic import (scripts/chunks.ts), so a
  * process reads, compiles and keeps only the code that it imports.
  */
+import type { Loading } from '../../host/process/v8-flags.ts'
 import type { CodeCache } from './code-cache.ts'
 import { LAZY_PREFIX } from './names.ts'
 import type { Pack } from './pack.ts'
@@ -29,8 +30,8 @@ export interface LoaderDeps {
   require(name: string): unknown
   /** @returns the path of a module to import instead of the chunk */
   substitute?(chunk: string): string | undefined
-  /** Called after each chunk has run. */
-  onLoaded?(): void
+  /** Encloses the compilation and the run of each chunk. */
+  loading?: Loading | undefined
 }
 
 interface Module {
@@ -41,13 +42,13 @@ interface Module {
 
 type ChunkFunction = (runtime: Runtime, module: Module, require: LoaderDeps['require']) => void
 
-export function makeLoader({ filename, chunks, cache, require, substitute, onLoaded }: LoaderDeps): Runtime {
+export function makeLoader({ filename, chunks, cache, require, substitute, loading }: LoaderDeps): Runtime {
   const modules = new Map<string, Module>()
   const runtime: Runtime = {
     url: process.getBuiltinModule('node:url').pathToFileURL(filename).href,
     resolve: (name) => process.getBuiltinModule('node:module').createRequire(filename).resolve(name),
     load(chunk) {
-      const { exports, failure } = modules.get(chunk) ?? evaluate(chunk)
+      const { exports, failure } = modules.get(chunk) ?? loading?.(() => evaluate(chunk)) ?? evaluate(chunk)
       if (failure !== undefined) throw failure.error
       return exports
     },
@@ -73,7 +74,6 @@ export function makeLoader({ filename, chunks, cache, require, substitute, onLoa
     } catch (error) {
       module.failure = { error }
     }
-    onLoaded?.()
     return module
   }
 

@@ -1,6 +1,6 @@
 /** The entry point of the built command: in the single executable, in the published package, and in a checkout. */
 import { attempt } from '../../base/attempt.ts'
-import { tuneV8AfterStart } from '../../host/process/v8-flags.ts'
+import { type Loading, tuneV8AfterStart } from '../../host/process/v8-flags.ts'
 import { WATCHDOG } from '../../host/process/watchdog-name.ts'
 import { WORKER_MARKER } from '../../host/workers/marker.ts'
 import { USER_HELPER } from '../../tools/as-user/name.ts'
@@ -39,20 +39,32 @@ function openCodeCache(mayWrite: boolean): CodeCache {
   return folder === undefined ? builtCodeCache(undefined) : userCodeCache(folder, file)
 }
 
+/** Node's own modules have code caches too, and `node:http2` alone takes tens of milliseconds without them. */
+function loadBuiltinsWith(loading: Loading): void {
+  const { getBuiltinModule } = process
+  const loaded = new Set<string>()
+  process.getBuiltinModule = (name: string) => {
+    if (loaded.has(name)) return getBuiltinModule(name) as never
+    loaded.add(name)
+    return loading(() => getBuiltinModule(name)) as never
+  }
+}
+
 const argv = process.argv.slice(2)
 const entry = entryOf(argv[0])
 const chunks = openPack(chunksFile(BUILD))
 const cache = openCodeCache(entry === 'main')
 const substitute = (chunk: string) => entryIfStale(chunks, __dirname, chunk)
-const onLoaded = entry === 'main' ? tuneV8AfterStart(() => void cache.close()) : undefined
-const loader = makeLoader({ filename: __filename, chunks, cache, require, substitute, onLoaded })
+const loading = entry === 'main' ? tuneV8AfterStart(() => void cache.save?.()) : undefined
+if (loading !== undefined) loadBuiltinsWith(loading)
+const loader = makeLoader({ filename: __filename, chunks, cache, require, substitute, loading })
 
 // A helper's module starts by itself. The process that started the helper has checked its sources.
 if (entry !== 'main') loader.load(entry)
 else {
   void loader.import(entry).then(async (exports) => {
     const code = await (exports as typeof main).start(argv)
-    await cache.close()
+    await cache.save?.()
     process.exit(code)
   })
 }

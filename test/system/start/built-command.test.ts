@@ -157,6 +157,25 @@ suite('the loader', () => {
     assert.equal(run(), 'late\n')
   })
 
+  test("a late chunk and a late module of Node.js load under the start's flags, which code caches need", async () => {
+    const { run } = await build(
+      `const tag = require('node:v8').cachedDataVersionTag
+       const first = tag()
+       while (tag() === first) await require('node:timers/promises').setTimeout(20)
+       const tuned = tag()
+       let ofBuiltin
+       const v8 = require('node:v8'), { setFlagsFromString } = v8
+       v8.setFlagsFromString = (flags) => {
+         if (process.moduleLoadList.includes('NativeModule http2')) ofBuiltin ??= tag()
+         setFlagsFromString(flags)
+       }
+       process.getBuiltinModule('node:http2')
+       console.log(ofBuiltin === first, (await runtime.import('late')) === first, tag() === tuned)`,
+      { late: chunk('module.exports = require("node:v8").cachedDataVersionTag()') },
+    )
+    assert.equal(run(), 'true true true\n')
+  })
+
   test('falls back to the sources if one has changed', async () => {
     const source = join(work, 'source.cjs')
     writeFileSync(source, program('console.log("source")'))
