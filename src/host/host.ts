@@ -115,7 +115,7 @@ export interface HttpResponse {
  * A body that is too large to encode at once. Chunks are pulled with backpressure, one per event loop tick. If the
  * client disconnects, the iterator's `return` is called.
  */
-export type BodyChunks = (Iterable<string> & object) | AsyncIterable<Uint8Array>
+export type BodyChunks = (Iterable<string | Uint8Array> & object) | AsyncIterable<Uint8Array>
 
 /** An HTTP request to an external server, sent the way Go's client would send it. */
 export interface OutboundRequest {

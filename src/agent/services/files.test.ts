@@ -88,7 +88,10 @@ test('a renewal waits for no write, and is written after every other change', as
   files.store([{ folder: 'checks/state', id: 'gone' }])
   await resume()
   await files.close()
-  assert.deepEqual(started, ['a', 'changed', 'gone', 'b'].map((id) => fileName('checks/state', id)))
+  assert.deepEqual(
+    started,
+    ['a', 'changed', 'gone', 'b'].map((id) => fileName('checks/state', id)),
+  )
   assert.deepEqual(new Set((await files.read()).states), new Set([{ id: 'a', n: 0 }, { id: 'b', n: 2 }, {}]))
 })
 
@@ -106,7 +109,13 @@ test('a renewal waits for the status that it repeats, and a shutdown stores it',
   assert.deepEqual(acknowledged, [])
   await Promise.all([files.close(), resume()])
   assert.deepEqual(acknowledged, [0, 1])
-  assert.deepEqual(new Set((await files.read()).states), new Set([{ id: 'running', n: 1 }, { id: 'queued', n: 1 }]))
+  assert.deepEqual(
+    new Set((await files.read()).states),
+    new Set([
+      { id: 'running', n: 1 },
+      { id: 'queued', n: 1 },
+    ]),
+  )
 })
 
 test('a state that is saved after its removal is kept', async () => {

@@ -21,13 +21,13 @@ import { refusal } from '../../host/overloaded.ts'
 import { DOCTOR_REQUEST_ERROR } from '../../model/acl/denials.ts'
 import type { InstanceSelection } from '../../model/catalog/selection.ts'
 import { isShuttingDown, kindOf } from '../../model/errors.ts'
-import { acceptsGzip, gzipChunks } from '../../wire/archive/gzip.ts'
+import { acceptsGzip } from '../../wire/archive/gzip.ts'
 import type { Backend, RpcBackend } from '../backend.ts'
 import type { DnsSettings } from '../dns-reads.ts'
 import type { MetricsProxyConfig } from './endpoints/ui/metrics-target.ts'
 import type { WebUi } from './endpoints/ui/web-ui.ts'
 import { bodyLimit, bodyTooLarge, type ConfiguredLimits } from './framework/body-limits.ts'
-import { compressedBody } from './framework/cached-body.ts'
+import { compressedBody, compressedChunks } from './framework/cached-body.ts'
 import { chargeResponse, isBlocking } from './framework/charging.ts'
 import { recordFailure } from './framework/denials.ts'
 import type { Route } from './framework/endpoint.ts'
@@ -462,7 +462,8 @@ class HttpApi<B extends RpcBackend> {
     if (body === undefined || response.live || isShort(body)) return response
     if (!acceptsGzip(request.header('accept-encoding'))) return response
     response.headers.unshift('Content-Encoding', 'gzip')
-    if (typeof body === 'object' && !(body instanceof Uint8Array)) return { ...response, body: gzipChunks(body) }
+    if (typeof body === 'object' && !(body instanceof Uint8Array))
+      return { ...response, body: compressedChunks(body, response) }
     const compressed = compressedBody(body)
     if (!(compressed instanceof Promise)) return { ...response, body: compressed }
     return compressed.then((bytes) => ({ ...response, body: bytes }))

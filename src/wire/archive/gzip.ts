@@ -2,8 +2,9 @@
  * Gzip helpers. Small bodies are compressed synchronously, and large ones on Node's thread pool so that they do not
  * block the event loop.
  */
+import { promisify } from 'node:util'
 import type { Gunzip, Gzip } from 'node:zlib'
-import { zlib } from '../zlib.ts'
+import { crc32, zlib } from '../zlib.ts'
 
 export interface GzipStreams {
   createGzip(): Gzip
@@ -31,7 +32,7 @@ export function gzip(body: string | Uint8Array): Uint8Array | Promise<Uint8Array
 
 /** Compresses a stream on the thread pool, with backpressure. */
 export async function* gzipChunks(
-  chunks: Iterable<string> | AsyncIterable<Uint8Array>,
+  chunks: Iterable<string | Uint8Array> | AsyncIterable<Uint8Array>,
   streams: GzipStreams = zlib(),
 ): AsyncGenerator<Uint8Array> {
   const stream = streams.createGzip()
@@ -53,6 +54,41 @@ export async function* gzipChunks(
   } finally {
     stream.destroy()
   }
+}
+
+/** Without a name or a time, from an unknown system (RFC 1952). */
+const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff)
+/** An empty last block. */
+const LAST_BLOCK = [3, 0]
+
+/** Compresses a part of a stream without reference to any other, so that it fits into any stream of `gzipParts`. */
+export function deflatePart(bytes: Uint8Array): Promise<Uint8Array> {
+  return promisify(zlib().deflateRaw)(bytes, { finishFlush: zlib().constants.Z_SYNC_FLUSH })
+}
+
+/**
+ * Like `gzipChunks`, for parts that many streams share. The result is a single member, since not all clients read more.
+ * @param deflate `deflatePart`, or its earlier result
+ */
+export async function* gzipParts(
+  parts: Iterable<string | Uint8Array> | AsyncIterable<Uint8Array>,
+  deflate: (part: Uint8Array) => Uint8Array | Promise<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  let [checksum, length] = [0, 0]
+  let header: Uint8Array | undefined = HEADER
+  for await (const part of parts) {
+    const bytes = typeof part === 'string' ? Buffer.from(part) : part
+    if (bytes.length === 0) continue
+    checksum = crc32(bytes, checksum)
+    length += bytes.length
+    const deflated = await deflate(bytes)
+    yield header === undefined ? deflated : Buffer.concat([header, deflated])
+    header = undefined
+  }
+  const trailer = Buffer.alloc(8)
+  trailer.writeUInt32LE(checksum)
+  trailer.writeUInt32LE(length % 2 ** 32, 4)
+  yield Uint8Array.of(...(header ?? []), ...LAST_BLOCK, ...trailer)
 }
 
 /** Whether `Accept-Encoding` lists gzip with a non-zero weight (RFC 9110 section 12.5.3). */

@@ -130,21 +130,6 @@ export function checkServiceNodesJson(rows: readonly CheckServiceNode[], depth: 
   return pieces.join('')
 }
 
-/** Of instances and checks together. */
-const ROWS_IN_CHUNK = 256
-
-/** Like `checkServiceNodesJson`, but yields chunks. Pretty-printed output ends with a newline. */
-export function* checkServiceNodesChunks(rows: readonly CheckServiceNode[], depth: Depth): Generator<string> {
-  const end = depth >= 0 ? `${lineBreak(depth)}]` : ']'
-  for (let at = 0; at < rows.length;) {
-    const from = at
-    for (let count = 0; at < rows.length && count < ROWS_IN_CHUNK; at++) count += 1 + rows[at]!.Checks.length
-    const encode = () => checkServiceNodesJson(rows.slice(from, at), depth).slice(1, -end.length)
-    yield* chunksOf([from === 0 ? '[' : ',', documentInPart(encode)])
-  }
-  yield depth >= 0 ? `${end}\n` : end
-}
-
 export function sessionJson(session: Session, depth: Depth): string {
   const serviceChecks =
     session.ServiceChecks === null

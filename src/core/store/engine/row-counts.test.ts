@@ -21,13 +21,14 @@ test('counts follow renames, rollbacks and deletions, while a snapshot keeps its
   const snapshot = rows.snapshot()
   rows.write((txn) => txn.put('services', instance('c', 'web')))
   assert.deepEqual(rows.read(counted), [1, 3])
-  assert.throws(() =>
-    rows.write((txn) => {
-      txn.deleteUnder('services', '')
-      txn.put('services', instance('d', 'cache'))
-      assert.deepEqual(counted(txn), [1, 1])
-      throw new RangeError()
-    }),
+  assert.throws(
+    () =>
+      rows.write((txn) => {
+        txn.deleteUnder('services', '')
+        txn.put('services', instance('d', 'cache'))
+        assert.deepEqual(counted(txn), [1, 1])
+        throw new RangeError()
+      }),
     RangeError,
   )
   assert.deepEqual(rows.read(counted), [1, 3])

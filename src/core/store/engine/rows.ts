@@ -150,12 +150,7 @@ export type IndexName = keyof Indexes
 
 /** See row-counts.ts. Service names are counted without regard to case. */
 export type CountName =
-  | 'nodes'
-  | 'service names'
-  | 'instances'
-  | 'billable instances'
-  | `instances of ${string}`
-  | `entries of ${string}`
+  'nodes' | 'service names' | 'instances' | 'billable instances' | `instances of ${string}` | `entries of ${string}`
 
 /**
  * A consistent view. Iterables are lazy and valid until the transaction ends. Inside a write they resume after the last

@@ -4,12 +4,14 @@
  */
 import { unpooled } from '../../../base/bytes/unpooled.ts'
 import { WeakCache } from '../../../base/cache/weak-cache.ts'
-import { gzip } from '../../../wire/archive/gzip.ts'
+import type { BodyChunks, HttpResponse } from '../../../host/host.ts'
+import { deflatePart, gzip, gzipChunks, gzipParts } from '../../../wire/archive/gzip.ts'
 import type { Depth } from '../../../wire/json/json.ts'
 
 const utf8 = new TextEncoder()
-/** The gzipped form of each cached body; `bytes` is undefined until first needed. */
-const compressed = new WeakMap<Uint8Array, { bytes: Uint8Array | undefined }>()
+type Compressed = Uint8Array | Promise<Uint8Array>
+/** The compressed form of each cached body or part; `bytes` is undefined until first needed. */
+const compressed = new WeakMap<Uint8Array, { bytes: Compressed | undefined }>()
 
 /** Allows for the gzipped form, and for the list of items. */
 const OVERHEAD_FACTOR = 1.25
@@ -43,14 +45,30 @@ export function cachedBody(text: string): Uint8Array {
 }
 
 /** Compresses a body, reusing the earlier result for a cached body. */
-export function compressedBody(body: string | Uint8Array): Uint8Array | Promise<Uint8Array> {
-  const entry = typeof body === 'string' ? undefined : compressed.get(body)
-  if (entry === undefined) return gzip(body)
+export function compressedBody(body: string | Uint8Array): Compressed {
+  return typeof body === 'string' ? gzip(body) : compressOnce(body, gzip)
+}
+
+export interface ResponseInParts extends HttpResponse {
+  /** Set if the chunks of its body come from a `BodyCache` that holds no whole bodies. */
+  hasCachedParts?: boolean
+}
+
+export function compressedChunks(chunks: BodyChunks, { hasCachedParts }: ResponseInParts): BodyChunks {
+  return hasCachedParts ? gzipParts(chunks, (part) => compressOnce(part, deflatePart)) : gzipChunks(chunks)
+}
+
+/** The watchers that one change has woken all ask before the first result is there, so they share its promise. */
+function compressOnce(bytes: Uint8Array, compress: (bytes: Uint8Array) => Compressed): Compressed {
+  const entry = compressed.get(bytes)
+  if (entry === undefined) return compress(bytes)
   if (entry.bytes !== undefined) return entry.bytes
-  const keep = (bytes: Uint8Array) => {
-    entry.bytes = unpooled(bytes)
-    return entry.bytes
+  const keep = (result: Uint8Array) => (entry.bytes = unpooled(result))
+  const forget = (error: unknown) => {
+    entry.bytes = undefined
+    throw error
   }
-  const result = gzip(body)
-  return result instanceof Promise ? result.then(keep) : keep(result)
+  const result = compress(bytes)
+  entry.bytes = result instanceof Promise ? result.then(keep, forget) : keep(result)
+  return entry.bytes
 }

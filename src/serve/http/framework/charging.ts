@@ -23,7 +23,7 @@ export function chargeResponse(activity: CallerActivity, request: HttpRequest, r
   request.onAbort(() => activity.endWatch())
 }
 
-function* chargedChunks(activity: CallerActivity, chunks: Iterable<string>): Generator<string> {
+function* chargedChunks<T extends string | Uint8Array>(activity: CallerActivity, chunks: Iterable<T>): Generator<T> {
   try {
     startActivity(activity)
     for (const chunk of chunks) {

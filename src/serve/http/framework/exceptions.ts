@@ -1,6 +1,5 @@
 /** Reports the exceptions of a request (base/containment.ts), also those that occur after its handler has returned. */
 import { containment, type OnException } from '../../../base/containment.ts'
-import type { BodyChunks } from '../../../host/host.ts'
 import type { RpcBackend } from '../../backend.ts'
 
 export function exceptionReporter(backend: Pick<RpcBackend, 'now' | 'registry' | 'log'>): OnException {
@@ -9,7 +8,7 @@ export function exceptionReporter(backend: Pick<RpcBackend, 'now' | 'registry' |
 }
 
 /** For a body that is encoded as it is sent. The listener closes the connection if that throws. */
-export function* reportingChunks(chunks: Iterable<string>, report: OnException): Generator<string> & BodyChunks {
+export function* reportingChunks<T>(chunks: Iterable<T>, report: OnException): Generator<T> {
   try {
     yield* chunks
   } catch (error) {

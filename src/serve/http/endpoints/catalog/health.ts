@@ -1,6 +1,6 @@
 /** `/v1/health/…`: checks, and service instances with their checks (agent/health_endpoint.go). */
 
-import type { BodyChunks, HttpResponse } from '../../../../host/host.ts'
+import type { HttpResponse } from '../../../../host/host.ts'
 import { withMirrors } from '../../../../model/catalog/drain-mirrors.ts'
 import type {
   CheckServiceNode,
@@ -8,10 +8,7 @@ import type {
   IndexedHealthChecks,
 } from '../../../../model/catalog/health-methods.ts'
 import type { QueryOptions } from '../../../../model/query.ts'
-import { chunksOf, encodeInPart } from '../../../../wire/json/gaps.ts'
-import type { Depth } from '../../../../wire/json/json.ts'
-import { checkListEncoder, checkServiceNodesChunks, checkServiceNodesJson } from '../../../../wire/json/rows.ts'
-import { BodyCache } from '../../framework/cached-body.ts'
+import { checkListEncoder } from '../../../../wire/json/rows.ts'
 import { HttpError } from '../../framework/errors.ts'
 import { bodyWithMeta, type RpcExchange, refuseNamespace } from '../../framework/exchange.ts'
 import { listWithMeta } from '../../framework/lists.ts'
@@ -28,6 +25,7 @@ import {
 import { NO_PARAMS } from '../../framework/params.ts'
 import { callCached, callCatalog } from '../../framework/read.ts'
 import { translateInstances } from '../../framework/translate.ts'
+import { setInstancesBody } from './instances-body.ts'
 
 export function nodeChecks(exchange: RpcExchange): HttpResponse | Promise<HttpResponse> {
   refuseNamespace(exchange)
@@ -90,8 +88,8 @@ function instances(
     }
     const rows = translateInstances(exchange, args.Datacenter, reply.Nodes ?? [])
     const found = passingOnly ? onlyPassing(rows) : rows
-    const body = isLong(found) ? checkServiceNodesChunks : instancesBody
-    const response = bodyWithMeta(reply, body(found, exchange.depth), consistencyOf(options))
+    const response = bodyWithMeta(reply, '', consistencyOf(options))
+    setInstancesBody(response, found, exchange.depth)
     if (reply.streamed || streams) markStreamed(response)
     return response
   }
@@ -102,41 +100,6 @@ function instances(
 /** Consul serves some queries from its streaming backend and reports that in a header. */
 function markStreamed({ headers }: HttpResponse): void {
   headers[headers.indexOf('X-Consul-Query-Backend') + 1] = 'streaming'
-}
-
-const CACHED_INSTANCES_MAX = 1000
-/** Each instance repeats the checks of its node. */
-const CACHED_CHECKS_MAX = 8000
-
-/** A long body is not cached, but encoded incrementally as the client reads it. */
-function isLong(instances: readonly CheckServiceNode[]): boolean {
-  if (instances.length > CACHED_INSTANCES_MAX) return true
-  let checks = 0
-  for (const { Checks } of instances) checks += Checks.length
-  return checks > CACHED_CHECKS_MAX
-}
-
-/**
- * The last encoded response body of a service, keyed by the first instance in it. A service is read far more often than
- * it changes.
- */
-const bodyCache = new BodyCache<CheckServiceNode, readonly CheckServiceNode[]>(sameItems)
-
-function instancesBody(instances: readonly CheckServiceNode[], depth: Depth): string | Uint8Array | BodyChunks {
-  const first = instances[0]
-  const cached = first === undefined ? undefined : bodyCache.get(first, instances, depth)
-  if (cached !== undefined) return cached
-  const text = encodeInPart(checkServiceNodesJson, instances, depth)
-  if (typeof text !== 'string') return chunksOf([text, depth < 0 ? '' : '\n'])
-  const body = depth < 0 ? text : `${text}\n`
-  return first === undefined ? body : bodyCache.set(first, instances, depth, body)
-}
-
-/** Instances are immutable and shared between replies until the catalog changes, so identity comparison suffices. */
-function sameItems<T>(a: readonly T[], b: readonly T[]): boolean {
-  if (a.length !== b.length) return false
-  for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
-  return true
 }
 
 function filteredOptions(exchange: RpcExchange) {
