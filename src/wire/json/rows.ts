@@ -16,7 +16,6 @@ import type { DirEntry } from '../../model/kv/kv.ts'
 import type { Session } from '../../model/kv/session.ts'
 import { apiProxyConfig, apiUpstream } from '../../model/mesh/proxy.ts'
 import { jsonOf } from './fields.ts'
-import { chunksOf, documentInPart } from './gaps.ts'
 import {
   atDepth,
   COMPACT,
