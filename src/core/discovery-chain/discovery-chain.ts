@@ -18,7 +18,7 @@ import {
 import { type ServiceRoute, serviceRoute } from '../../model/config-entries/routing.ts'
 import { isHashBased } from '../../model/config-entries/rules-routing.ts'
 import { refused } from '../../model/errors.ts'
-import { type DeepPartial, withDefaults } from '../../model/fields.ts'
+import { withDefaults, zeroOf } from '../../model/fields.ts'
 import {
   type CompiledDiscoveryChain,
   type DiscoveryNode,
@@ -84,8 +84,24 @@ export function* compileChainInSteps(
   entries: ChainEntries,
   budget?: ChainBudget,
 ): Slices<CompiledDiscoveryChain> {
-  if (request.service === '') throw refused('serviceName is required')
-  return yield* new Compiler(request, entries, budget).compile()
+  const compiler = new Compiler(request, entries, budget)
+  return compiler.chainFrom(yield* compiler.compile())
+}
+
+/** What validation needs of a chain: its protocol, and the type of its first node. */
+export interface ChainSummary {
+  protocol: string
+  top: string
+}
+
+/** Like `compileChainInSteps`, without assembling the result. */
+export function* checkChainInSteps(
+  request: CompileRequest,
+  entries: ChainEntries,
+  budget?: ChainBudget,
+): Slices<ChainSummary> {
+  const compiler = new Compiler(request, entries, budget)
+  return compiler.summaryFrom(yield* compiler.compile())
 }
 
 /** The target of a redirect or failover. Empty or missing fields keep their current value. */
@@ -96,6 +112,9 @@ interface TargetOverride {
   Datacenter?: string
   Peer?: string
 }
+
+/** Not frozen, which makes it quicker to copy. Its structs are shared, so they are replaced and never changed. */
+const NO_TARGET: DiscoveryTarget = { ...zeroOf(discoveryTarget) }
 
 function nodeName(service: string): string {
   return `${service}.${DEFAULT_NAMESPACE}.${PARTITION}`
@@ -132,8 +151,10 @@ class Compiler {
     this.skipsRouting = override !== '' && !ADVANCED_PROTOCOLS.has(override)
   }
 
-  *compile(): Slices<CompiledDiscoveryChain> {
+  /** @returns the key of the first node */
+  *compile(): Slices<string> {
     const { request } = this
+    if (request.service === '') throw refused('serviceName is required')
     const start = yield* this.assemble()
     const routes = this.nodes.get(start)!.Routes ?? []
     rejectCycles(this.nodes, start)
@@ -157,7 +178,6 @@ class Compiler {
     }
     dropUnused(this.nodes, start)
     if (routes.length > ROUTES_PER_STEP) yield
-    for (const id of [...this.targets.keys()]) if (!this.retained.has(id)) this.targets.delete(id)
     if (this.advanced && !ADVANCED_PROTOCOLS.has(this.protocol)) {
       throw refused(
         `discovery chain "${request.service}" uses a protocol "${this.protocol}" that does not permit advanced routing or splitting behavior`,
@@ -168,6 +188,16 @@ class Compiler {
       this.protocol = override
       this.customized.protocol = true
     }
+    return start
+  }
+
+  summaryFrom(start: string): ChainSummary {
+    return { protocol: this.protocol, top: this.nodes.get(start)!.Type }
+  }
+
+  chainFrom(start: string): CompiledDiscoveryChain {
+    const { request } = this
+    for (const id of this.targets.keys()) if (!this.retained.has(id)) this.targets.delete(id)
     const { globalProxy, services } = this.entries
     const own = services.get(request.service)
     const extensions = [...(globalProxy?.EnvoyExtensions ?? []), ...(own?.EnvoyExtensions ?? [])]
@@ -281,10 +311,10 @@ class Compiler {
     return this.recordTarget(`${service}.${Namespace}.${PARTITION}.external.${peer}`, fields)
   }
 
-  private recordTarget(ID: string, fields: DeepPartial<DiscoveryTarget>): DiscoveryTarget {
+  private recordTarget(ID: string, fields: Partial<DiscoveryTarget>): DiscoveryTarget {
     const known = this.targets.get(ID)
     if (known !== undefined) return known
-    const target = withDefaults(discoveryTarget, { ...fields, ID, Partition: PARTITION })
+    const target = Object.assign({ ...NO_TARGET }, fields, { ID, Partition: PARTITION })
     this.targets.set(ID, target)
     return target
   }
@@ -299,7 +329,8 @@ class Compiler {
   }
 
   private splitterOrResolver(target: DiscoveryTarget): DiscoveryNode {
-    return recurse(this.splitter(target.Service)) ?? this.resolver(target, false)
+    const hasSplitter = this.entries.splitters.has(target.Service)
+    return (hasSplitter ? recurse(this.splitter(target.Service)) : undefined) ?? this.resolver(target, false)
   }
 
   private *splitter(service: string): Recursion<DiscoveryNode | undefined> {
@@ -375,12 +406,16 @@ class Compiler {
     }
     const ConnectTimeout = this.connectTimeout(entry)
     target.ConnectTimeout = ConnectTimeout
-    const node = withDefaults(discoveryNode, {
+    const { RequestTimeout, LoadBalancer } = entry
+    const Resolver = { ConnectTimeout, Default: isDefault(entry), RequestTimeout, Target: target.ID, Failover: null }
+    const node: DiscoveryNode = {
       Type: 'resolver',
       Name: target.ID,
-      Resolver: { Default: isDefault(entry), ConnectTimeout, RequestTimeout: entry.RequestTimeout, Target: target.ID },
-    })
-    node.LoadBalancer = entry.LoadBalancer
+      Routes: null,
+      Splits: null,
+      Resolver,
+      LoadBalancer,
+    }
     this.budget?.spend([entry.LoadBalancer, subset])
     target.Subset = subset ?? { Filter: '', OnlyPassing: false }
     const defaults = this.entries.services.get(target.Service)

@@ -21,21 +21,21 @@ export function nodeIn(graph: Graph, key: string): DiscoveryNode {
 
 /** @throws ConsulError refused */
 export function rejectCycles(graph: Graph, start: string): void {
-  const path: string[] = []
-  const onPath = new Set<string>()
-  /** Nodes known to lead to no cycle. Skipping them matters, since the number of paths can be exponential. */
-  const acyclic = new Set<string>()
-  function* visit(key: string): Recursion<void> {
-    path.push(key)
-    if (onPath.has(key)) throw new ConsulError('refused', `detected circular reference: [${path.join(' -> ')}]`)
-    onPath.add(key)
-    // Visit in reverse order like Consul, so that the error names the same cycle.
-    for (const next of nextNodes(nodeIn(graph, key)).reverse()) if (!acyclic.has(next)) yield visit(next)
-    onPath.delete(key)
-    acyclic.add(key)
-    path.pop()
-  }
-  recurse(visit(start))
+  recurse(visit(graph, start, new Set(), new Set()))
+}
+
+/**
+ * @param path the nodes that lead to this one, in order
+ * @param acyclic nodes known to lead to no cycle. Skipping them matters, since the number of paths can be exponential.
+ */
+function* visit(graph: Graph, key: string, path: Set<string>, acyclic: Set<string>): Recursion<void> {
+  if (path.has(key)) throw new ConsulError('refused', `detected circular reference: [${[...path, key].join(' -> ')}]`)
+  path.add(key)
+  // Visit in reverse order like Consul, so that the error names the same cycle.
+  for (const next of nextNodes(nodeIn(graph, key)).reverse())
+    if (!acyclic.has(next)) yield visit(graph, next, path, acyclic)
+  path.delete(key)
+  acyclic.add(key)
 }
 
 /**

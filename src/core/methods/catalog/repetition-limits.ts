@@ -23,7 +23,7 @@ import {
   tagBytes,
 } from '../../../model/request-limits.ts'
 import { ChainBudget, ChainTooLarge } from '../../discovery-chain/chain-budget.ts'
-import { compileChainInSteps } from '../../discovery-chain/discovery-chain.ts'
+import { checkChainInSteps } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { checkKey, fold, nodeKey, nodePrefix, nodeServicePrefix, serviceKey } from '../../store/engine/tables.ts'
 import { CHAIN_KINDS, chainEntries, entriesOf, validationRequest } from '../../store/mesh/chain-entries.ts'
@@ -218,7 +218,7 @@ export function* limitChains(
     if (entries.routers.size + entries.splitters.size + entries.resolvers.size === 0) continue
     budget.start(service)
     try {
-      yield* compileChainInSteps({ ...validationRequest(service), keepsNesting: false }, entries, budget)
+      yield* checkChainInSteps({ ...validationRequest(service), keepsNesting: false }, entries, budget)
     } catch (error) {
       // Whether an inconsistent chain refuses the entry is decided when it is applied.
       if (error instanceof ChainTooLarge || !(error instanceof ConsulError)) throw error

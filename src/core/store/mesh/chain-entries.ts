@@ -14,9 +14,10 @@ import {
 } from '../../../model/config-entries/config-entry.ts'
 import {
   type ChainEntries,
+  type ChainSummary,
   type CompileRequest,
+  checkChainInSteps,
   compileChain,
-  compileChainInSteps,
   DEFAULT_NAMESPACE,
   DEFAULT_PROTOCOL,
   globalProtocol,
@@ -142,12 +143,6 @@ export function chainEntries(txn: ReadTxn, service: string, proposal?: Proposal)
   return found
 }
 
-/** What validation needs of a chain: its protocol, and the type of its first node. */
-export interface ChainSummary {
-  protocol: string
-  top: string
-}
-
 /**
  * Skips compilation for services without a router, splitter or resolver, which are the majority. @throws ConsulError
  * refused
@@ -162,8 +157,7 @@ export function* summarizeInSteps(service: string, entries: ChainEntries): Slice
     const protocol = services.get(service)?.Protocol ?? globalProtocol(globalProxy)
     return { protocol: protocol.toLowerCase() || DEFAULT_PROTOCOL, top: 'resolver' }
   }
-  const chain = yield* compileChainInSteps(validationRequest(service), entries)
-  return { protocol: chain.Protocol, top: chain.Nodes![chain.StartNode]!.Type }
+  return yield* checkChainInSteps(validationRequest(service), entries)
 }
 
 /** Returns a service's protocol from service-defaults and proxy-defaults alone. */

@@ -15,12 +15,11 @@ import {
   WILDCARD,
 } from '../../../model/config-entries/config-entry.ts'
 import { refused } from '../../../model/errors.ts'
-import { DEFAULT_PROTOCOL, isHttpLike } from '../../discovery-chain/discovery-chain.ts'
+import { type ChainSummary, DEFAULT_PROTOCOL, isHttpLike } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { configKey } from '../engine/tables.ts'
 import {
   CHAIN_KINDS,
-  type ChainSummary,
   chainEntries,
   entriesOf,
   type Proposal,
