@@ -9,6 +9,7 @@ import { stringFlag } from '../flag-kinds.ts'
 import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { readTextArgument } from '../input.ts'
 import { counted } from '../kv/display.ts'
+import { batchAt, writeBatch } from '../kv/import-batches.ts'
 import { type ImportEntry, ImportError, parseExport } from '../kv/import-file.ts'
 import { AT_FLAG, parsePoint } from '../kv/point.ts'
 import { PAGE_SIZE_FLAG, printTree } from '../print-tree.ts'
@@ -54,7 +55,7 @@ Use -prefix to import the keys under another path:
 
     $ consul kv import -prefix=backup @tree.json
 
-The whole input is checked before the first key is written. A key with "expires_at" expires at that time, by this machine's clock. It is skipped if that time has passed.`,
+The whole input is checked before the first key is written. Keys are written in their order, up to 64 in one transaction. A key with "expires_at" expires at that time, by this machine's clock. It is skipped if that time has passed.`,
   flags: [...ALL_HTTP_FLAGS, stringFlag('prefix', 'Prefix to add to every key, separated by a slash.')],
   async run(io, flags, args) {
     let entries: ImportEntry[]
@@ -71,25 +72,41 @@ The whole input is checked before the first key is written. A key with "expires_
   },
 })
 
-function writeEntries(io: Io, { kv }: Consul, entries: readonly ImportEntry[]): Promise<number> {
+function writeEntries(io: Io, consul: Consul, entries: readonly ImportEntry[]): Promise<number> {
   let done = 0
+  // After a failure, such as of a proxy that allows only /v1/kv, no further transaction is tried.
+  let usesBatches = true
   const describe = () => `Importing: ${done} of ${counted(entries.length, 'key')}`
   return withProgress(io, describe, async () => {
-    for (; done < entries.length; done++) {
+    while (done < entries.length) {
+      const batch: ImportEntry[] = usesBatches ? batchAt(entries, done) : []
+      if (batch.length > 0) {
+        usesBatches = await writeBatch(consul, batch)
+        if (!usesBatches) continue
+        for (const { key } of batch) io.out(`Imported: ${listed(io, key)}`)
+        done += batch.length
+        continue
+      }
       const { key, value, flags, namespace, expiresAt } = entries[done]!
       const leftMs = expiresAt === undefined ? undefined : expiresAt - Date.now()
       if (leftMs !== undefined && leftMs <= 0) {
         io.out(`Skipped, expired: ${listed(io, key)}`)
+        done += 1
         continue
       }
       try {
-        await kv.put(key, value, { flags, namespace, expireAfter: leftMs === undefined ? undefined : `${leftMs}ms` })
+        await consul.kv.put(key, value, {
+          flags,
+          namespace,
+          expireAfter: leftMs === undefined ? undefined : `${leftMs}ms`,
+        })
       } catch (error) {
         io.err(`Error! Failed writing data for key ${key}: ${messageOf(error)}`)
         if (done > 0) io.err(`Hint: the import stopped after ${done} of ${entries.length} keys. It is safe to repeat.`)
         return 1
       }
       io.out(`Imported: ${listed(io, key)}`)
+      done += 1
     }
     return 0
   })
