@@ -3,13 +3,13 @@
  * (agent/config). Source: Consul's command/services/config.go.
  */
 
+import { hostname } from 'node:os'
 import { loadConfig } from '../agent/config/build.ts'
 import type { Definitions } from '../agent/config/definitions/definitions.ts'
 import type { CheckDefinition as ApiCheck, ServiceDefinition as ApiService } from '../api/endpoints/agent.ts'
 import { deepEqual } from '../base/data/deep-equal.ts'
 import { formatGoDuration } from '../base/go/duration.ts'
-import { makeLog } from '../base/logging/log.ts'
-import { nodeHost } from '../host/node.ts'
+import { interfaces } from '../host/net/interfaces.ts'
 import { checkSettings } from '../model/catalog/check-settings.ts'
 import { apiProxyConfig, NO_PROXY } from '../model/mesh/proxy.ts'
 import { jsonOf } from '../wire/json/fields.ts'
@@ -19,18 +19,11 @@ type CheckDefinition = ServiceDefinition['checks'][number]
 
 /** @throws ConfigError if an agent would reject the files */
 export function servicesOfFiles(paths: readonly string[]): { services: ApiService[]; warnings: string[] } {
-  const host = nodeHost(
-    makeLog(
-      'services',
-      () => {},
-      () => 'error',
-    ),
-  )
   const { config, warnings } = loadConfig({
     // Dev mode supplies valid defaults for all other settings.
     args: ['-dev', ...paths.map((path) => `-config-file=${path}`)],
-    hostname: host.hostname(),
-    interfaces: host.interfaces(),
+    hostname: hostname(),
+    interfaces: interfaces(),
   })
   return { services: config.services.map(apiService), warnings }
 }

@@ -2,6 +2,7 @@
  * `consul validate` and its predecessor `configtest`: validate configuration files with the agent's loader
  * (agent/config) without starting an agent.
  */
+import { hostname } from 'node:os'
 import { messageOf } from '../../base/message-of.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
@@ -49,20 +50,12 @@ Pass all the files that the agent is started with, since a setting missing from 
 }
 
 async function validate(io: Io, args: string[], quiet: boolean): Promise<number> {
-  const [{ loadConfig }, { nodeHost }, { makeLog }] = await Promise.all([
+  const [{ loadConfig }, { interfaces }] = await Promise.all([
     import('../../agent/config/build.ts'),
-    import('../../host/node.ts'),
-    import('../../base/logging/log.ts'),
+    import('../../host/net/interfaces.ts'),
   ])
-  const host = nodeHost(
-    makeLog(
-      'validate',
-      () => {},
-      () => 'error',
-    ),
-  )
   try {
-    const { warnings } = loadConfig({ args, hostname: host.hostname(), interfaces: host.interfaces() })
+    const { warnings } = loadConfig({ args, hostname: hostname(), interfaces: interfaces() })
     if (quiet) return 0
     for (const warning of warnings) io.err(warning)
     io.out(VALID)
