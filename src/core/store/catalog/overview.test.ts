@@ -6,6 +6,7 @@ import { NO_CHECK } from '../../../model/catalog/health.ts'
 import { memoryRows } from '../engine/memory.ts'
 import { makeStore } from '../store.ts'
 import { catalogOverview } from './catalog-overview.ts'
+import { serviceDump } from './overview.ts'
 import { serviceUsage } from './usage.ts'
 
 function catalog() {
@@ -45,6 +46,29 @@ function catalog() {
   })
   return store
 }
+
+test('the gateways of a kind are listed without a scan of all instances', (t) => {
+  const store = catalog()
+  const registrations = [
+    ['c', 'mesh-gateway'],
+    ['a', 'mesh-gateway'],
+    ['b', 'mesh-gateway'],
+    ['b', 'ingress-gateway'],
+  ] as const
+  for (const [at, [Node, Kind]] of registrations.entries()) {
+    const Service = { ...NO_SERVICE, ID: 'gateway', Service: 'gateway', Kind }
+    store.apply(100 + at, { type: 'Register', body: { Datacenter: 'dc1', Node, Address: '10.0.0.1', Service } })
+  }
+  store.read((txn) => {
+    const { mock } = t.mock.method(txn, 'prefix')
+    const { Nodes } = drain(serviceDump(txn, 'mesh-gateway'))
+    assert.deepEqual(
+      Nodes?.map(({ Node }) => Node.Node),
+      ['a', 'c'],
+    )
+    assert.ok(mock.calls.every(({ arguments: [table] }) => table !== 'services'))
+  })
+})
 
 suite('catalog statistics', () => {
   test('usage counts service names, instances by kind, and nodes', () => {

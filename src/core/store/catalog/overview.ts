@@ -9,7 +9,7 @@ import type { IndexedInstances, IndexedNodeDump, NodeInfo } from '../../../model
 import type { Found } from '../../../model/query.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { collectRows } from '../engine/slices.ts'
-import { nodeKey, nodePrefix } from '../engine/tables.ts'
+import { isGatewayKind, nodeKey, nodePrefix } from '../engine/tables.ts'
 import { readIndex } from '../read-indexes.ts'
 import { orNull } from './catalog-reads.ts'
 import { instanceOf } from './health-reads.ts'
@@ -62,7 +62,9 @@ export function* serviceDump(txn: ReadTxn, kind?: ServiceKind): Slices<Found<Ind
   const rest = yield* serviceDumpHead(txn, kind)
   const found: CheckServiceNode[] = []
   const slice = new SliceCounter()
-  for (const row of txn.prefix('services', '')) {
+  // The leader and every mesh gateway watch the gateways.
+  const rows = kind && isGatewayKind(kind) ? txn.by('gateways-by-kind', `${kind}\0`) : txn.prefix('services', '')
+  for (const row of rows) {
     if (slice.full()) yield
     if (kind === undefined || row.Service.Kind === kind) found.push(instanceOf(txn, row))
   }

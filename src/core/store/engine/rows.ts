@@ -106,11 +106,14 @@ export interface Indexes {
    * only
    */
   'services-by-destination': 'services'
+  /** kind \0 node \0 service id, of gateways only */
+  'gateways-by-kind': 'services'
   // Like the local catalog's indexes, prefixed with the peer name and \0.
   'imported-nodes-by-id': 'imported-nodes'
   'imported-nodes-by-domain': 'imported-nodes'
   'imported-services-by-name': 'imported-services'
   'imported-services-by-destination': 'imported-services'
+  'imported-gateways-by-kind': 'imported-services'
   'imported-checks-by-service': 'imported-checks'
   'imported-checks-of-sessions': 'imported-checks'
   'imported-checks-by-node-service': 'imported-checks'

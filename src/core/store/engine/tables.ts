@@ -187,6 +187,11 @@ export function destinationOf(row: NodeService): string | undefined {
   return row.Connect.Native ? row.Service : undefined
 }
 
+const GATEWAY_KINDS = new Set(['mesh-gateway', 'terminating-gateway', 'ingress-gateway', 'api-gateway'])
+
+/** Whether `gateways-by-kind` lists the instances of a kind. */
+export const isGatewayKind = (kind: string): boolean => GATEWAY_KINDS.has(kind)
+
 const CATALOG: { [T in 'nodes' | 'services' | 'checks']: TableSpec<T> } = {
   nodes: {
     key: (row) => fold(row.Node),
@@ -201,6 +206,11 @@ const CATALOG: { [T in 'nodes' | 'services' | 'checks']: TableSpec<T> } = {
       {
         name: 'services-by-name',
         key: (row) => `${fold(row.Service.Service)}\0${fold(row.Node)}\0${fold(row.Service.ID)}`,
+      },
+      {
+        name: 'gateways-by-kind',
+        key: ({ Node, Service: { Kind, ID } }) =>
+          isGatewayKind(Kind) ? `${Kind}\0${serviceKey(Node, ID)}` : undefined,
       },
       {
         name: 'services-by-destination',
@@ -388,6 +398,8 @@ export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'imported-checks-by-status': 'imported-checks',
   'sessions-by-node': 'sessions',
   'services-by-destination': 'services',
+  'gateways-by-kind': 'services',
+  'imported-gateways-by-kind': 'imported-services',
   'gateway-services-by-service': 'gateway-services',
   'intentions-by-ends': 'intentions',
   'intentions-by-source': 'intentions',

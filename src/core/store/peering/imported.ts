@@ -21,6 +21,7 @@ const INDEX_OF: { readonly [I in IndexName]?: IndexName } = {
   'nodes-by-domain': 'imported-nodes-by-domain',
   'services-by-name': 'imported-services-by-name',
   'services-by-destination': 'imported-services-by-destination',
+  'gateways-by-kind': 'imported-gateways-by-kind',
   'checks-by-service': 'imported-checks-by-service',
   'checks-of-sessions': 'imported-checks-of-sessions',
   'checks-by-node-service': 'imported-checks-by-node-service',
