@@ -50,7 +50,7 @@ import type { Pool } from './network/rpc/pool.ts'
 import { checksHost } from './network/tls/checks.ts'
 import type { ExpiryMonitor } from './network/tls/expiry.ts'
 import type { AgentTls } from './network/tls/tls.ts'
-import { type AgentInfo, describeSelf, infoSections, type RoleInfo } from './operations/describe.ts'
+import { type AgentInfo, describeConfig, describeSelf, infoSections, type RoleInfo } from './operations/describe.ts'
 import { lazyDiagnostician } from './operations/diagnostics/open.ts'
 import type { RestartRole, Restarts } from './operations/restart/restarts.ts'
 import { AgentCache } from './reads/cache.ts'
@@ -404,7 +404,7 @@ function makeSelf(agent: NodeDeps, role: Role, components: SelfSources): Self {
     domain: config.dns.domain,
     altDomain: config.dns.altDomain,
     intentionPolicy: components.defaultIntention.policy,
-    describe: () => describeSelf(info()),
+    describe: (only) => (only ? { Config: describeConfig(config, nodeId) } : describeSelf(info())),
     stats: () => infoSections(info()),
     top: (query) => agentTop({ host, nodeName, callers, resolveToken }, query),
     denials: async (query) => (await loadDenials()).agentDenials(denialsDeps, query),

@@ -98,8 +98,11 @@ export interface Self {
   altDomain?: string
   /** The `default_intention_policy` in effect, if any. */
   intentionPolicy?(): 'allow' | 'deny' | undefined
-  /** `GET /v1/agent/self`, as JSON-ready objects: Config, DebugConfig, Coord, Member, Stats, Meta. */
-  describe(): Record<string, unknown>
+  /**
+   * `GET /v1/agent/self`, as JSON-ready objects: Config, DebugConfig, Coord, Member, Stats, Meta.
+   * @param only the other parts, which take milliseconds, may be left out
+   */
+  describe(only?: 'Config'): Record<string, unknown>
   members(pool: 'lan' | 'wan'): Member[]
   /** Whether the agent is in the WAN pool, which only some servers are. */
   inWan: boolean

@@ -179,7 +179,7 @@ export async function forceLeave(exchange: Exchange): Promise<HttpResponse> {
 
 /** Returns the version. No permission is required. */
 export function version(exchange: Exchange): HttpResponse {
-  const { Revision, BuildDate, Version } = exchange.backend.self.describe().Config as Record<string, string>
+  const { Revision, BuildDate, Version } = exchange.backend.self.describe('Config').Config as Record<string, string>
   return jsonCompact(
     exchange,
     `{"SHA":${jsonText(Revision ?? '')},"BuildDate":${jsonText(BuildDate ?? '')},` +

@@ -8,8 +8,14 @@ import { ConsulError } from '../../../../model/errors.ts'
 import { DELETING, NO_PEERING } from '../../../../model/peering/peering.ts'
 
 suite('operator endpoints', () => {
-  test('returns the agent version', async () => {
-    const { text } = await makeTestHttpApi({ dev: false }).request('GET', '/v1/agent/version')
+  test('returns the agent version, without describing the whole agent', async (t) => {
+    const api = makeTestHttpApi({ dev: false })
+    const { mock } = t.mock.method(api.backend.self, 'describe')
+    const { text } = await api.request('GET', '/v1/agent/version')
+    assert.deepEqual(
+      mock.calls.map((call) => call.arguments),
+      [['Config']],
+    )
     assert.deepEqual(Object.keys(JSON.parse(text)), ['SHA', 'BuildDate', 'HumanVersion', 'FIPS'])
   })
 
