@@ -19,6 +19,7 @@ const LOAD_TOOLS = ['wrk', 'dnsperf']
 const PROGRAMS: Record<string, Program> = {
   table: ['rates, latency and memory, against Consul and etcd', 'bench/run.ts'],
   compare: ['the same rows for two commits', 'bench/compare.ts'],
+  everything: ['every route, DNS form and command, one at a time', 'bench/everything/run.ts'],
   counts: ['calls, promises and heap of single requests', 'bench/counts/run.ts'],
   light: ['20 requests a second to new clusters, minute by minute', 'bench/light/run.ts'],
   figures: ["records the manual's figures", 'bench/figures/run.ts'],

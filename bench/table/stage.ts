@@ -1,6 +1,17 @@
 /** Builds the command as it is published, and caches the result by the content of its sources. */
+import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { cpSync, existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join, resolve } from 'node:path'
 import { CACHE } from '../load.ts'
 
@@ -29,9 +40,24 @@ export async function stageCheckout(): Promise<string> {
   return join(folder, 'bin/consul')
 }
 
-export function hashOfSources(): string {
+/**
+ * Runs `npm run prepare` in a checkout, unless its sources are those of the last call.
+ * @returns the path of its command
+ */
+export function prepareCheckout(root: string): string {
+  // Any other build replaces this folder.
+  const stamp = join(root, '.cache/command', `sources-${hashOfSources(root)}`)
+  if (!existsSync(stamp)) {
+    console.error('building the command')
+    execFileSync('npm', ['run', '--silent', 'prepare'], { cwd: root, stdio: ['ignore', 'ignore', 'inherit'] })
+    writeFileSync(stamp, '')
+  }
+  return join(root, 'bin/consul')
+}
+
+export function hashOfSources(root = ROOT): string {
   const hash = createHash('sha256').update(process.version)
-  const files = globSync(SOURCES, { cwd: ROOT }).filter((file) => !file.endsWith('.test.ts'))
-  for (const file of files.sort()) hash.update(`${file}\0`).update(readFileSync(join(ROOT, file)))
+  const files = globSync(SOURCES, { cwd: root }).filter((file) => !file.endsWith('.test.ts'))
+  for (const file of files.sort()) hash.update(`${file}\0`).update(readFileSync(join(root, file)))
   return hash.digest('hex').slice(0, 16)
 }

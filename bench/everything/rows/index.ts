@@ -1,0 +1,11 @@
+/** All rows, in the order in which they run. unmeasured.ts has the operations without one. */
+import type { Row } from '../row.ts'
+import { ACL_ROWS } from './acl.ts'
+import { AGENT_ROWS } from './agent.ts'
+import { CATALOG_ROWS } from './catalog.ts'
+import { DNS_ROWS } from './dns.ts'
+import { KV_ROWS } from './kv.ts'
+import { MESH_ROWS } from './mesh.ts'
+import { OPERATOR_ROWS } from './operator.ts'
+
+export const ROWS: Row[] = [KV_ROWS, CATALOG_ROWS, DNS_ROWS, AGENT_ROWS, ACL_ROWS, MESH_ROWS, OPERATOR_ROWS].flat()
