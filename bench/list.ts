@@ -31,46 +31,20 @@ const PROGRAMS: Record<string, Program> = {
   scale: ['a large state', 'bench/subjects/scale.ts'],
   rehearse: ['consul migrate rehearse on a large state of Consul', SOURCE, 'bench/subjects/rehearse.ts'],
   cluster: ['replication among servers', 'bench/subjects/cluster.ts'],
-  clients: ['client agents', 'bench/subjects/clients.ts'],
   gossip: ['membership', 'bench/subjects/gossip.ts'],
   checks: ['many health checks on one agent', 'bench/subjects/checks.ts'],
   containers: ['consul containers sync with 1,000 simulated containers', SOURCE, 'bench/subjects/containers.ts'],
-  reload: ['reloading many definitions', 'bench/subjects/reload.ts'],
   'gossip-simulated': ['large pools and Lifeguard, in virtual time', SOURCE, 'bench/subjects/gossip-simulated.ts'],
   held: ['10,000 blocking queries', SOURCE, 'bench/subjects/held.ts'],
-  intentions: ['5,000 intentions', SOURCE, 'bench/subjects/intentions.ts'],
   'streams-scale': ['the stalls that large subscriptions cause', SOURCE, 'bench/subjects/streams-scale.ts'],
   ui: ['the web UI in a browser', SOURCE, 'bench/subjects/ui.ts'],
 }
 
 /** These take the options of run.ts, which runs them. */
 export const PARTS: Record<string, Part> = {
-  dev: [
-    'one server in dev mode',
-    async (options) =>
-      (await import('./subjects/one-server.ts')).benchOneServer(
-        'dev',
-        await bothProducts(options, LOAD_TOOLS),
-        options,
-      ),
-  ],
-  durable: [
-    'one durable server',
-    async (options) =>
-      (await import('./subjects/one-server.ts')).benchOneServer(
-        'durable',
-        await bothProducts(options, LOAD_TOOLS),
-        options,
-      ),
-  ],
   tls: [
     'HTTPS, and TLS between servers',
-    async (options) =>
-      (await import('./subjects/one-server.ts')).benchOneServer(
-        'tls',
-        await bothProducts(options, LOAD_TOOLS),
-        options,
-      ),
+    async (options) => (await import('./subjects/tls.ts')).benchTls(await bothProducts(options, LOAD_TOOLS), options),
   ],
   acl: [
     '1,000 policies and 10,000 tokens',

@@ -25,6 +25,12 @@ const RULES = [
   ...['acl', 'operator', 'keyring', 'mesh', 'peering'].map((kind) => `${kind} = "write"`),
 ].join('\n')
 
+const SOURCES = [
+  { Action: 'allow' },
+  { Action: 'deny' },
+  { Permissions: [{ Action: 'allow', HTTP: { PathPrefix: '/' } }] },
+]
+
 export function countsOf(size: number) {
   const scaled = (count: number, min = 1) => Math.max(min, Math.round(count * size))
   const nodes = scaled(1000, LOCATED_NODES)
@@ -85,14 +91,14 @@ export const ingressOf = (Hosts: string[]) => ({
 })
 
 /** The `services` of the client agent's configuration. */
-export function localServices(size: number): object[] {
+export function localServices(size: number, tag = 'v1'): object[] {
   const check = { ttl: '24h', status: 'passing' }
   const proxy = {
     destination_service_name: 'local-0',
     upstreams: [{ destination_name: 'svc-0', local_bind_port: 9000 }],
   }
   return [
-    ...range(countsOf(size).objects).map((n) => ({ name: `local-${n}`, port: 8080, tags: ['v1'], check })),
+    ...range(countsOf(size).objects).map((n) => ({ name: `local-${n}`, port: 8080, tags: [tag], check })),
     { name: 'local-proxy', kind: 'connect-proxy', port: 21000, proxy },
   ]
 }
@@ -123,7 +129,7 @@ export async function storeData(server: Agent, size: number, seed: number): Prom
   await entries('service-defaults', () => ({ Protocol: 'http' }))
   await entries('service-resolver', () => ({ ConnectTimeout: '3s' }))
   await entries('service-intentions', (n) => ({
-    Sources: [1, 2, 3].map((k) => ({ Name: `svc-${(n + k) % services}`, Action: 'allow' })),
+    Sources: SOURCES.map((source, k) => ({ Name: `svc-${(n + k + 1) % services}`, ...source })),
   }))
   await server.api('PUT', '/v1/config', ingressOf(['shop.example']))
   await server.api('POST', '/v1/peering/token', { PeerName: 'east' })

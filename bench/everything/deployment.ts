@@ -8,7 +8,7 @@ import { type Agent, makeDataFolder, type Product, startAgent } from '../table/a
 import { scoped } from '../table/scoped.ts'
 import { TimedHttp } from '../table/timed-http.ts'
 import { startServer } from '../table/topologies.ts'
-import { type Ids, localServices, storeData, TOKEN } from './data.ts'
+import { countsOf, type Ids, localServices, storeData, TOKEN } from './data.ts'
 
 export const TIMEOUT_MS = 120_000
 
@@ -45,6 +45,8 @@ export interface Deployment {
   http: { client: TimedHttp; server: TimedHttp }
   /** For the working directories of commands. */
   folder: string
+  /** Rewrites the client agent's file of services, with this tag on each. */
+  defineServices(tag: string): void
   /** Its `{names}`. */
   values: Record<string, string | number>
 }
@@ -71,12 +73,22 @@ export async function prepareData(consul: Product, size: number, seed: number): 
 export async function deploy(disposables: Disposables, product: Product, data: Data): Promise<Deployment> {
   const server = await startServer(disposables, product, SERVER, MANAGEMENT_TOKEN)
   await transferSnapshot(server, 'PUT', readFileSync(data.snapshotFile))
-  const services = localServices(data.size)
+  const folder = makeDataFolder(disposables)
+  const servicesFile = join(folder, 'services.json')
+  const defineServices = (tag?: string) =>
+    writeFileSync(servicesFile, JSON.stringify({ services: localServices(data.size, tag) }))
+  defineServices()
   const serverGossip = `127.0.0.1:${server.ports.serf_lan}`
-  const settings = { ...COMMON, retry_join: [serverGossip], services, acl: acl({ agent: TOKEN, default: TOKEN }) }
-  const client = await startAgent(disposables, product, { role: 'client', server: false, settings })
-  // The local proxy has no check, and the node has `serfHealth`.
-  const isSynced = async () => (await server.api<unknown[]>('GET', '/v1/health/node/client')).length >= services.length
+  const settings = { ...COMMON, retry_join: [serverGossip], acl: acl({ agent: TOKEN, default: TOKEN }) }
+  const client = await startAgent(disposables, product, {
+    role: 'client',
+    server: false,
+    settings,
+    flags: [`-config-file=${servicesFile}`],
+  })
+  // Each local service has a check, and the node has `serfHealth`.
+  const isSynced = async () =>
+    (await server.api<unknown[]>('GET', '/v1/health/node/client')).length > countsOf(data.size).objects
   await client.until('its services in the catalog', isSynced)
   return {
     product,
@@ -85,7 +97,8 @@ export async function deploy(disposables: Disposables, product: Product, data: D
       client: disposables.adopt(connectTo(client, TOKEN), close),
       server: disposables.adopt(connectTo(server, TOKEN), close),
     },
-    folder: makeDataFolder(disposables),
+    folder,
+    defineServices,
     values: {
       token: TOKEN,
       primaryGossipKey: GOSSIP_KEY,

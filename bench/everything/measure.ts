@@ -1,24 +1,34 @@
 /** Measures rows at one size of the data. The products take turns at every sample, so that other load affects both. */
+import { inParallel } from '../datacenter/in-parallel.ts'
 import type { Product } from '../table/agents.ts'
 import { scoped } from '../table/scoped.ts'
 import { median } from '../table/statistics.ts'
-import { type Deployment, deploy, prepareData } from './deployment.ts'
+import { type Data, type Deployment, deploy, prepareData } from './deployment.ts'
 import { type Inputs, inputsOf } from './inputs.ts'
 import type { Row } from './row.ts'
+import { COMMON_ROWS } from './rows/index.ts'
 import { type Reply, Sampler } from './sample.ts'
 import type { Measured, Times } from './summary.ts'
 
 const WARM_UP_ROUNDS_MAX = 1000
-const SAMPLES = { min: 5, max: 201 }
-/** A row that has taken so many times its seconds stops at three samples. */
-const OVERTIME = 4
+const WARM_UP_SHARE = 2 / 3
+const SAMPLES_MAX = 201
+/** What a row takes even beyond its budget, as long as its samples have not taken so many budgets. */
+const SAMPLES_MIN = [
+  { samples: 5, withinBudgets: 4 },
+  { samples: 3, withinBudgets: 30 },
+]
+/** On a busy machine, a phase may take so many times its budget. */
+const OVERTIME = 2
+/** Of each row that warms up the code that all rows share. */
+const COMMON_WARM_UP = { requests: 2000, inFlight: 8 }
 
 export interface Plan {
   consul: Product
   proconsul: Product
   rows: Row[]
   seed: number
-  /** Of each row: half for the warm-up, and half for the samples. */
+  /** Of each row, for its warm-up and its samples. */
   seconds: number
 }
 
@@ -36,10 +46,45 @@ export async function measureSize(plan: Plan, size: number, starts: number): Pro
       for (const tally of tallies) await tally.attempt(deployments, () => tally.firstUse())
       if (start < starts) return
       console.error(`size ${size}: ${rows.length} rows, warmed up`)
+      await settled(deployments.map((deployment) => warmUpCommonCode(deployment, plan.seed, data)))
       for (const tally of tallies) await tally.attempt(undefined, () => tally.warm(plan.seconds * 1000))
     })
   }
   return tallies.map((tally) => tally.result())
+}
+
+/** V8 optimizes code only after thousands of calls, which a single row has no time for. */
+async function warmUpCommonCode(deployment: Deployment, seed: number, { size, ids }: Data): Promise<void> {
+  for (const row of COMMON_ROWS) {
+    const draw = inputsOf(row.name, seed, size, ids)
+    await inParallel(COMMON_WARM_UP.requests, COMMON_WARM_UP.inFlight, () => new Sampler(row, deployment).take(draw()))
+  }
+}
+
+/** Charges each round the time of the fastest, so that other load on the machine hardly changes their number. */
+class Budget {
+  readonly #ms: number
+  #fastestMs = Number.POSITIVE_INFINITY
+  rounds = 0
+  elapsedMs = 0
+
+  constructor(ms: number) {
+    this.#ms = ms
+  }
+
+  async charge<T>(round: () => Promise<T>): Promise<T> {
+    const startedAt = performance.now()
+    const result = await round()
+    const ms = performance.now() - startedAt
+    this.rounds++
+    this.elapsedMs += ms
+    this.#fastestMs = Math.min(this.#fastestMs, ms)
+    return result
+  }
+
+  remains(): boolean {
+    return this.rounds === 0 || (this.rounds * this.#fastestMs < this.#ms && this.elapsedMs < OVERTIME * this.#ms)
+  }
 }
 
 /** Waits for all even if one fails, so that no agent starts after the cleanup. */
@@ -88,15 +133,20 @@ class Tally {
   }
 
   async warm(budgetMs: number): Promise<void> {
-    let startedAt = performance.now()
-    const spentMs = () => performance.now() - startedAt
-    const replies = await this.#round()
-    if (this.#row.differs === undefined) compareLengths(replies)
-    for (let n = 1; n < WARM_UP_ROUNDS_MAX && spentMs() < budgetMs / 2; n++) await this.#round()
-    startedAt = performance.now()
-    const needed = () => (spentMs() < budgetMs / 2 ? SAMPLES.max : spentMs() < OVERTIME * budgetMs ? SAMPLES.min : 3)
-    while (this.#warmMs.length < needed()) {
-      const round = await this.#round()
+    const { step, last } = this.#row
+    if (step.kind !== 'command' && !last) {
+      const warmUp = new Budget(budgetMs * WARM_UP_SHARE)
+      const replies = await warmUp.charge(() => this.#round())
+      if (this.#row.differs === undefined) compareLengths(replies)
+      while (warmUp.rounds < WARM_UP_ROUNDS_MAX && warmUp.remains()) await warmUp.charge(() => this.#round())
+    }
+    const sampling = new Budget(budgetMs * (1 - WARM_UP_SHARE))
+    const needed = () => {
+      if (sampling.remains()) return SAMPLES_MAX
+      return SAMPLES_MIN.find(({ withinBudgets }) => sampling.elapsedMs < withinBudgets * budgetMs)?.samples ?? 1
+    }
+    while (sampling.rounds < needed()) {
+      const round = await sampling.charge(() => this.#round())
       this.#warmMs.push(timesOf(round))
       this.#bytes = round.at(-1)!.content.length
     }

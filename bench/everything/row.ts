@@ -61,6 +61,8 @@ export interface Options {
   setup?: Step[]
   before?: Step[]
   after?: Step[]
+  /** Before each sample, all services in the client agent's configuration file get a new tag. */
+  redefinesServices?: true
   /** Why the products' lists differ in length, which otherwise fails the row. */
   differs?: string
   /** It would disturb other rows, so it runs after them, and has no first use. */

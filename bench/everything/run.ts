@@ -20,7 +20,7 @@ Times every route, DNS form and command beside Consul 1.16.4, and prints the wor
   --sizes A,B        sizes of the data (1). Size 1 has 1,000 nodes, 5,000 instances, 20,000 keys, 1,000 tokens,
                      900 config entries and 100 local services. With several, the growth is printed too
   --seed N           of the data and the inputs (1)
-  --seconds N        for each row, half of them to warm up (0.3)
+  --seconds N        for each row, two thirds of them to warm up (0.3)
   --starts N         new agents, and so samples of each first use, at the first size (3); other sizes have one
   --proconsul PATH   another checkout, which is built if it has changed, or a command (default: this checkout)
   --consul PATH      Consul 1.16.4 (default: $REAL_CONSUL_1_16)

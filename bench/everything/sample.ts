@@ -42,6 +42,7 @@ export class Sampler {
   async take(inputs: Inputs): Promise<Reply> {
     const { step, setup = [], before = [], after = [], expected, woken } = this.#row
     Object.assign(this.#values, inputs)
+    if (this.#row.redefinesServices) this.#deployment.defineServices(this.#fill('{fresh}'))
     try {
       for (const each of [...(this.#isSetUp ? [] : setup), ...before]) await this.#perform(each)
       this.#isSetUp = true
@@ -115,7 +116,7 @@ export class Sampler {
       additionals: [{ type: 'OPT', name: '.', udpPayloadSize: 1232 } as OptAnswer],
     }
     const { ms, content } = await (tcp ? queryTcp : queryUdp)(this.#deployment.client.ports.dns, query)
-    const { rcode, answers = [] } = dnsPacket.decode(content) as Packet & { rcode: string }
+    const { rcode, answers = [] } = dnsPacket.decode(content) as Packet & { rcode?: string }
     const records = answers.map((answer) => ('data' in answer ? answer.data : null))
     return {
       ms,

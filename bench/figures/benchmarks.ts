@@ -1,6 +1,8 @@
 /** The benchmarks whose results the manual shows, and how their output becomes a recording. */
 import type { Row as DatabaseRow } from '../database/run.ts'
 import type { Run as DatacenterRun } from '../datacenter/report.ts'
+import { figuresOf } from '../everything/figures.ts'
+import type { SizeResult } from '../everything/summary.ts'
 import type { Row as FailoverRow } from '../failover/report.ts'
 import type { Options as OverloadOptions, Result as OverloadResult } from '../overload/measure.ts'
 import type { Summary } from '../table/report.ts'
@@ -28,6 +30,7 @@ const sizing = (agents: number): Benchmark => ({
 })
 
 export const BENCHMARKS: Record<string, Benchmark> = {
+  everything: { command: 'npm run bench -- everything --sizes 1,0.1,10', read: readEverything },
   everyday: { command: 'npm run bench -- --rows everyday --pairs 3 --floor', times: 3, read: readTable },
   leader: { command: 'npm run bench -- --rows leader --pairs 3 --warm-up 6 --floor', read: readTable },
   mixed: {
@@ -77,6 +80,13 @@ function pairsOf(consul: Entry[], proconsul: Entry[]): Pairs {
 function byProduct<T extends { product: string }>(items: T[]): [T[], T[]] {
   const named = (name: string) => items.filter(({ product }) => product === name)
   return [named('Consul'), named('Proconsul')]
+}
+
+function readEverything({ results }: { results: SizeResult[] }): Pairs[] {
+  const entries = Object.entries(figuresOf(results))
+  return [
+    Object.fromEntries(entries.map(([name, [theirs, ours]]) => [name, [rounded(theirs ?? undefined), rounded(ours)]])),
+  ]
 }
 
 function readTable({ summary }: { summary: Summary[] }): Pairs[] {

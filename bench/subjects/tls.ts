@@ -7,12 +7,14 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { makeTestCa, serverNames, writeAll } from '../../test/support/certificates.ts'
 import { pickPorts } from '../../test/support/ports.ts'
-import { CACHE, wrk } from '../load.ts'
+import { figure } from '../figure.ts'
+import { CACHE, median, wrk } from '../load.ts'
 import { cpuMs, hasGrpcTls, type StartedAgent, startAgent, type TargetName } from '../targets.ts'
 
 const RATES = { get: 'HTTPS: KV get', fresh: 'HTTPS: new connections', put: 'TLS: KV put at the leader' }
 const costOf = (name: string) => `${name}, CPU`
-export const TLS_METRICS = [
+/** With `less`, lower is better. A goal is for the ratio of Proconsul to Consul. */
+const METRICS: { name: string; unit: string; less?: boolean; goal?: number }[] = [
   { name: RATES.get, unit: '/s', goal: 1.3 },
   { name: costOf(RATES.get), unit: 'µs', less: true },
   { name: RATES.fresh, unit: '/s', goal: 0.8 },
@@ -23,13 +25,10 @@ export const TLS_METRICS = [
 
 const CONNECTIONS = 32
 
+type Measured = Map<string, number>
+
 /** @param puts path of the wrk script that writes keys */
-export async function measureTls(
-  name: TargetName,
-  command: string,
-  seconds: string,
-  puts: string,
-): Promise<Map<string, number>> {
+async function measureTls(name: TargetName, command: string, seconds: string, puts: string): Promise<Measured> {
   const folder = mkdtempSync(join(CACHE, 'tls-'))
   const closing = join(folder, 'close.lua')
   writeFileSync(closing, 'wrk.headers["Connection"] = "close"\n')
@@ -88,4 +87,41 @@ async function voters({ http }: StartedAgent): Promise<number> {
   if (!response.ok) return 0
   const { Servers } = (await response.json()) as { Servers: { Voter: boolean }[] }
   return Servers.filter(({ Voter }) => Voter).length
+}
+
+function print(pairs: { consul: Measured; proconsul: Measured }[]): void {
+  console.log(`\ntls (median of ${pairs.length} pairs)`)
+  console.log(`  ${'what'.padEnd(32)}${'Consul'.padStart(10)}${'Proconsul'.padStart(11)}${'ratio'.padStart(8)}   goal`)
+  for (const { name, unit, less, goal } of METRICS) {
+    const of = (who: TargetName) => pairs.map((pair) => pair[who].get(name)!)
+    const ratio = median(pairs.map((pair) => pair.proconsul.get(name)! / pair.consul.get(name)!))
+    const met =
+      goal === undefined ? '' : `${less ? '≤' : '≥'} ${goal}${(less ? ratio <= goal : ratio >= goal) ? '' : '  missed'}`
+    const [theirs, ours] = [median(of('consul')), median(of('proconsul'))].map((value) => figure(value, unit))
+    console.log(
+      `  ${name.padEnd(32)}${theirs!.padStart(10)}${ours!.padStart(11)}${ratio.toFixed(2).padStart(8)}   ${met}`,
+    )
+  }
+}
+
+const PUT_SCRIPT = `local n = 0
+wrk.method = "PUT"
+wrk.body = string.rep("x", 100)
+request = function() n = n + 1; return wrk.format(nil, "/v1/kv/bench/put/" .. (n % 1000)) end
+`
+
+export async function benchTls(
+  commands: Record<TargetName, string>,
+  options: { pairs: string; seconds: string },
+): Promise<void> {
+  const puts = join(CACHE, 'put.lua')
+  writeFileSync(puts, PUT_SCRIPT)
+  const pairs: { consul: Measured; proconsul: Measured }[] = []
+  for (let i = 0; i < Number(options.pairs); i++) {
+    const order: TargetName[] = i % 2 === 0 ? ['consul', 'proconsul'] : ['proconsul', 'consul']
+    const pair = {} as { consul: Measured; proconsul: Measured }
+    for (const name of order) pair[name] = await measureTls(name, commands[name], options.seconds, puts)
+    pairs.push(pair)
+  }
+  print(pairs)
 }

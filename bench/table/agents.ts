@@ -36,6 +36,7 @@ export interface AgentOptions {
   /** Configuration keys. With `tls` among them, the agent listens for HTTPS too, and with `connect` for gRPC. */
   settings: Record<string, unknown>
   managementToken?: string
+  flags?: string[]
 }
 
 /** Creates a folder in the checkout, since the system's temporary folder may be in memory, where fsync is free. */
@@ -52,7 +53,7 @@ export function makeDataFolder(disposables: Disposables): string {
 
 /** Resolves once the agent's HTTP API responds. */
 export async function startAgent(disposables: Disposables, product: Product, options: AgentOptions): Promise<Agent> {
-  const { role, server, settings, managementToken } = options
+  const { role, server, settings, managementToken, flags = [] } = options
   const folder = makeDataFolder(disposables)
   const [http = 0, https = 0, dns = 0, rpc = 0, lan = 0, wan = 0, grpc = 0] = await pickPorts(7)
   const ports = {
@@ -78,7 +79,7 @@ export async function startAgent(disposables: Disposables, product: Product, opt
   }
   writeFileSync(file, JSON.stringify({ ...common, ...settings }))
   const extra = [...product.config, ...(server ? product.serverConfig : [])].map((hcl) => `-hcl=${hcl}`)
-  const commandLine = [product.command, 'agent', `-config-file=${file}`, ...extra]
+  const commandLine = [product.command, 'agent', `-config-file=${file}`, ...extra, ...flags]
   const started = startProcess(disposables, role, commandLine, product.profiled)
 
   // Not `fetch`, which takes more CPU time per request than the agent.

@@ -14,6 +14,8 @@ const RECURRING_SECONDS = 2
 /** For an outage that lasted as long as the fault. */
 const UNRESOLVED = '†'
 
+const EVERYTHING_SIZES = [0.1, 1, 10]
+
 const SIZING_SCENARIOS = ['join', 'subscribe', 'steady', 'leader', 'restart']
 const SIZING_STORMS = ['subscribe', 'leader', 'restart']
 const SIZING_SERVERS = 3
@@ -27,6 +29,7 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
       earlier: listEarlier(earlier),
     }[name]!,
   ],
+  everything: (recording, name) => everythingCells(runsOf(recording, 'everything')[0]!, name),
   everyday: (recording, name) => comparison(runsOf(recording, 'everyday'), `everyday-${name}`),
   leader: (recording, name) => comparison(runsOf(recording, 'leader'), `leader-${name}`),
   mixed: (recording, name) => comparison(runsOf(recording, 'mixed'), `mixed-${name}`),
@@ -133,6 +136,24 @@ function sizingCells(runs: Pairs[]): string[] {
     `${seconds(figure('leader seconds'))} s`,
     `${seconds(figure('restart seconds'))} s`,
   ]
+}
+
+/**
+ * A figure has a cell for each size of the data. A list has one cell, which names operations with their figures: the
+ * ratios of those that are slower, the excesses of slow first uses, or the factors of growth.
+ */
+function everythingCells(run: Pairs, name: string): string[] {
+  const [kind, size] = name.split(' ')
+  if (size === undefined) {
+    const format = name.startsWith('mean-') ? ratio : count
+    return EVERYTHING_SIZES.map((each) => format(valuesOf([run], `${name} ${each}`, PROCONSUL)[0]!))
+  }
+  const listed = Object.entries(run).flatMap(([key, [theirs, ours]]) => {
+    if (!key.startsWith(`${name} `)) return []
+    const figure = kind === 'slower' ? ratio(ours! / theirs!) : kind === 'first' ? count(ours!) : ratio(ours!)
+    return [`\`${key.slice(name.length + 1)}\` ${figure}`]
+  })
+  return [listed.join('; ') || 'none']
 }
 
 /** Consul's, Proconsul's and the ratio, from the line of a printed table that begins with the label. */

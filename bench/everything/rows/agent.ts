@@ -54,7 +54,7 @@ export const AGENT_ROWS = [
   row(put('/v1/agent/token/replication', { Token: '{token}' }), ''),
   row(put('/v1/agent/join/{serverGossip}'), ''),
   row(fire, '"deploy"'),
-  read('/v1/event/list', '[', unseen({ write: fire })),
+  read('/v1/event/list', '[', unseen({ write: fire }), { differs: 'gossip delays or drops events of a burst' }),
   read('/debug/pprof/', 'heap'),
   read('/debug/pprof/cmdline', 'agent'),
 
@@ -98,4 +98,5 @@ export const AGENT_ROWS = [
   // A reload registers all services again, and anti-entropy would disturb the next rows.
   row(put('/v1/agent/reload'), '', { scans, last: true }),
   row(consul('reload'), 'reload triggered', { scans, last: true }),
+  row(put('/v1/agent/reload'), '', { note: 'all services changed', redefinesServices: true, scans, last: true }),
 ].flat()

@@ -9,3 +9,11 @@ import { MESH_ROWS } from './mesh.ts'
 import { OPERATOR_ROWS } from './operator.ts'
 
 export const ROWS: Row[] = [KV_ROWS, CATALOG_ROWS, DNS_ROWS, AGENT_ROWS, ACL_ROWS, MESH_ROWS, OPERATOR_ROWS].flat()
+
+/** They pass through the code that most rows share: HTTP, DNS, RPC, ACLs and Raft. */
+export const COMMON_ROWS: Row[] = [
+  'GET /v1/kv/{key}',
+  'PUT /v1/kv/{key}',
+  'GET /v1/health/node/{node}',
+  'DNS A {node}.node.consul',
+].map((name) => ROWS.find((row) => row.name === name)!)
