@@ -10,7 +10,7 @@ export interface TimedRequest {
   path: string
   body?: string | Buffer
   token?: string
-  /** For a stream: the response counts as complete once it contains this text, and its connection is closed. */
+  /** For a stream without TLS: the response counts as complete once it contains this text, and its connection is closed. */
   until?: string
 }
 
@@ -76,7 +76,9 @@ export class TimedHttp {
     socket.write(request)
     const response = await promise.finally(() => clearTimeout(timer))
     socket.off('data', onData).off('close', onClose)
-    if (until !== undefined || /^connection: close/im.test(response.head)) socket.destroy()
+    // An agent takes a mere close for a half-close, and counts the stream against its limit for a while.
+    if (until !== undefined) socket.resetAndDestroy()
+    else if (/^connection: close/im.test(response.head)) socket.destroy()
     else this.#idle.push(socket)
     return response
   }

@@ -30,7 +30,6 @@ export const AGENT_ROWS = [
   read('/v1/agent/members', '"server"'),
   read('/v1/agent/metrics', '"Gauges"'),
   read('/v1/agent/metrics?format=prometheus', '# TYPE consul_'),
-  row(get('/v1/agent/metrics', { atServer: true }), '"Gauges"'),
   row(get('/v1/agent/metrics?format=prometheus', { atServer: true }), '# TYPE consul_raft'),
   row(get('/v1/agent/monitor?loglevel=error', { streams: true }), ''),
   read('/v1/agent/services', '"{local}"', SERVICE),
