@@ -15,6 +15,7 @@ const RECURRING_SECONDS = 2
 const UNRESOLVED = '†'
 
 const EVERYTHING_SIZES = [0.1, 1, 10]
+const NOT_MEASURED = 'not measured'
 
 const SIZING_SCENARIOS = ['join', 'subscribe', 'steady', 'leader', 'restart']
 const SIZING_STORMS = ['subscribe', 'leader', 'restart']
@@ -144,10 +145,14 @@ function sizingCells(runs: Pairs[]): string[] {
  */
 function everythingCells(run: Pairs, name: string): string[] {
   const [kind, size] = name.split(' ')
+  const hasSize = (each: number | string) => `mean-all ${each}` in run
   if (size === undefined) {
     const format = name.startsWith('mean-') ? ratio : count
-    return EVERYTHING_SIZES.map((each) => format(valuesOf([run], `${name} ${each}`, PROCONSUL)[0]!))
+    return EVERYTHING_SIZES.map((each) =>
+      hasSize(each) ? format(valuesOf([run], `${name} ${each}`, PROCONSUL)[0]!) : NOT_MEASURED,
+    )
   }
+  if (!hasSize(size)) return [NOT_MEASURED]
   const listed = Object.entries(run).flatMap(([key, [theirs, ours]]) => {
     if (!key.startsWith(`${name} `)) return []
     const figure = kind === 'slower' ? ratio(ours! / theirs!) : kind === 'first' ? count(ours!) : ratio(ours!)

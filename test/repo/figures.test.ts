@@ -40,6 +40,16 @@ test('a ratio is the quotient of the medians beside it, and has the range of the
   assert.throws(() => filled('mixed:get', {}), /npm run bench -- figures mixed/)
 })
 
+test('a list of operations names those of its size, and a size that did not run is not taken for one without any', () => {
+  const everything: Pairs[] = [
+    { 'mean-all 1': [null, 0.5], 'mean-all 10': [null, 0.75], 'slower 1 GET /a': [2, 9], 'slower 1 consul b': [4, 5] },
+  ]
+  assert.equal(filled('everything:mean-all', { everything }), '| not measured | 0.50 | 0.75 |')
+  assert.equal(filled('everything:slower 1', { everything }), '| `GET /a` 4.5; `consul b` 1.25 |')
+  assert.equal(filled('everything:slower 10', { everything }), '| none |')
+  assert.equal(filled('everything:slower 0.1', { everything }), '| not measured |')
+})
+
 test('an outage that lasts as long as the fault has no length', () => {
   const failover = [3, 4, 8].map((seconds): Pairs => {
     const figures = ['writes', 'dns', 'staleDns', 'staleWatch'].flatMap((measure) => {
