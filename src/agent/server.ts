@@ -43,7 +43,6 @@ import { openAgentless } from './server/agentless/open.ts'
 import { openChecker } from './server/agentless/open-checker.ts'
 import { openServerBackups } from './server/backup/open.ts'
 import { failoverDuty } from './server/failover/open.ts'
-import { startFounding } from './server/founding.ts'
 import { recordHistory, serveHistory } from './server/history/open.ts'
 import { openKvReplication } from './server/kv-replication/open.ts'
 import { healthMetricsDuty } from './server/leader/health-metrics.ts'
@@ -213,7 +212,8 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     })
   if (enrollment !== undefined) duties.push(enrollment.duty)
   const leaderDeps = { raft, pools, forwarding, dispatch, ownStats, writeQueues, internalToken, duties, enrollment }
-  const leader = openLeader(agent, leaderDeps)
+  const isPrimary = datacenter === agent.config.primaryDatacenter
+  const leader = openLeader(agent, leaderDeps, isPrimary ? undefined : await import('./server/leader/secondary.ts'))
   snapshots.afterRestore(() => {
     use.noteRestore()
     return leader.reassert()
@@ -243,7 +243,10 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const workers = openReadWorkers(agent, { raft, backend, dispatch, restoredAt })
   disposables.defer(() => workers?.stop())
   agent.restarts.add(workers)
-  startFounding(agent, { raft, pools, pool: forwarding.pool })
+  // With a leader, the log is durable, so a crash cannot leave the server with neither a log nor a permit.
+  if (agent.enrollment) raft.replica.onRole(({ leader }) => leader !== null && void agent.enrollment!.spendPermit())
+  if (raft.replica.status().lastIndex === 0)
+    (await import('./server/founding.ts')).startFounding(agent, { raft, pools, pool: forwarding.pool })
   // The call waits for this server's election, and so for its own ACL token, without which its first sync would fail.
   if (agent.enrollment?.isOnlyServer() && raft.replica.status().lastIndex > 0)
     await dispatch.call('Operator.EnrolledNodes', { Token: internalToken }).catch(ignoreError('only the wait matters'))

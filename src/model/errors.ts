@@ -125,10 +125,12 @@ brand(ConsulError, 'ConsulError')
  * An error that is the caller's fault. Its stack trace would be most of the cost, and one request can cause thousands.
  */
 export function callerError(code: ErrorCode, message?: string, kind?: ErrorKind): ConsulError {
-  const { stackTraceLimit } = Error
-  Error.stackTraceLimit = 0
+  // The web UI has no types of V8.
+  const v8 = Error as { stackTraceLimit?: number | undefined }
+  const { stackTraceLimit } = v8
+  v8.stackTraceLimit = 0
   const error = new ConsulError(code, message, { kind })
-  Error.stackTraceLimit = stackTraceLimit
+  v8.stackTraceLimit = stackTraceLimit
   return error
 }
 

@@ -87,12 +87,7 @@ interface FoundingServer {
 type LiveServer = ServerIdentity & { member: SerfMember }
 
 export function startFounding(agent: FoundingDeps, components: FoundingServer): void {
-  const { enrollment, disposables } = agent
-  const { replica } = components.raft
-  // With a leader, the log is durable, so a crash cannot leave the server with neither a log nor a permit.
-  if (enrollment !== undefined) replica.onRole(({ leader }) => leader !== null && void enrollment.spendPermit())
-  if (replica.status().lastIndex > 0) return
-  disposables.adopt(new Founding(agent, components), stop).start()
+  agent.disposables.adopt(new Founding(agent, components), stop).start()
 }
 
 class Founding {

@@ -4,7 +4,13 @@
  * notice is news to the receiver is decided in outbox.ts.
  */
 import type { Index, Instant, Millis } from '../../base/text/units.ts'
-import { comparePositions, type EventPosition, endOf, type StoredEvent } from '../../model/catalog/history.ts'
+import {
+  comparePositions,
+  type EventPosition,
+  endOf,
+  FLAP_WINDOW_MS,
+  type StoredEvent,
+} from '../../model/catalog/history.ts'
 import { Outages } from './outages.ts'
 import {
   type Condition,
@@ -18,7 +24,6 @@ import {
   targetKey,
 } from './subjects.ts'
 import { TagChanges } from './tag-changes.ts'
-import { FLAP_WINDOW_MS } from './timeline.ts'
 
 /** Beyond this number, the oldest changes are reported without waiting. */
 export const UNSETTLED_MAX = 100_000

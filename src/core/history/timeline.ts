@@ -4,7 +4,14 @@
  * stored: it is wherever a segment does not continue the previous one, so nothing can be lost silently.
  */
 import type { Index, Millis, WallMs } from '../../base/text/units.ts'
-import { endOf, type GapCause, isFirstFailure, NO_EVENT, type StoredEvent } from '../../model/catalog/history.ts'
+import {
+  endOf,
+  FLAP_WINDOW_MS,
+  type GapCause,
+  isFirstFailure,
+  NO_EVENT,
+  type StoredEvent,
+} from '../../model/catalog/history.ts'
 import { keyOfCheck } from '../store/catalog/status-changes.ts'
 import { isTagChange, tagKey } from './subjects.ts'
 
@@ -14,7 +21,6 @@ export const SEGMENT_BYTES = 96 << 10
 const SEGMENTS_PER_RETENTION = 28
 /** A check flaps once it has changed this often, each time within `FLAP_WINDOW_MS` of the previous change. */
 export const FLAP_CHANGES = 6
-export const FLAP_WINDOW_MS: Millis = 10 * 60_000
 /** While the disk fails, the oldest unwritten segments beyond this size are dropped. */
 export const UNWRITTEN_BYTES_MAX = 32 << 20
 

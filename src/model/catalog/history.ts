@@ -1,5 +1,5 @@
 /** The history of the catalog, and its notifications (docs/reference/history.md). Consul has neither. */
-import type { Index, WallMs } from '../../base/text/units.ts'
+import type { Index, Millis, WallMs } from '../../base/text/units.ts'
 import type { Imported, QueryMeta, QueryOptions, ToDatacenter, WriteRequest } from '../query.ts'
 import type { Cause } from './origin.ts'
 
@@ -249,3 +249,6 @@ export interface HistoryMethods {
   /** `Error` is "" if the receiver has accepted the sample. */
   'History.Notify': { args: WriteRequest & ToDatacenter & { Name: string }; reply: { Found: boolean; Error: string } }
 }
+
+/** Changes that are further apart do not count as flapping. */
+export const FLAP_WINDOW_MS: Millis = 10 * 60_000

@@ -12,10 +12,11 @@ import { POLICIES } from '../../../core/live/policies.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
+import { NOT_REPLICATING } from '../../../model/acl/replication.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Caller, CancelSignal } from '../../../model/rpc.ts'
-import { timeOf, ZERO_TIME } from '../../../model/time.ts'
+import { timeOf } from '../../../model/time.ts'
 import type { AgentTokens } from '../../acl/tokens.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import { type Watch, watchQuery } from '../../dispatch/live/watch.ts'
@@ -28,19 +29,6 @@ import type { ReplicationProgress } from './replication-progress.ts'
 
 /** Maximum number of rows per command. */
 const BATCH = 256
-
-export const NOT_REPLICATING: AclReplicationStatus = {
-  Enabled: false,
-  Running: false,
-  SourceDatacenter: '',
-  ReplicationType: '',
-  ReplicatedIndex: 0,
-  ReplicatedRoleIndex: 0,
-  ReplicatedTokenIndex: 0,
-  LastSuccess: ZERO_TIME,
-  LastError: ZERO_TIME,
-  LastErrorMessage: '',
-}
 
 export interface AclReplicationDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter'>

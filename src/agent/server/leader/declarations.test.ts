@@ -20,7 +20,7 @@ const CONSUL = server({}) as TaggedMember
 const prefix = (name: string, Value = '{}') => ({ Key: `proconsul-declared:prefix:${name}`, Value })
 const settle = () => new Promise((done) => setImmediate(done))
 
-function setup(members: TaggedMember[], datacenter = 'dc2') {
+function setup(members: TaggedMember[]) {
   const store = makeStore(memoryRows())
   const asked: PromiseWithResolvers<object>[] = []
   const proposed: string[] = []
@@ -28,7 +28,7 @@ function setup(members: TaggedMember[], datacenter = 'dc2') {
   const progress = new ReplicationProgress({ now: () => 0, date: () => 0 })
   let index = 0
   const duty = declarationsDuty({
-    config: { datacenter, primaryDatacenter: 'dc1' },
+    config: { datacenter: 'dc2', primaryDatacenter: 'dc1' },
     host: { now: () => 0, wake: () => () => {} },
     store,
     caller: { call: () => asked[asked.push(Promise.withResolvers()) - 1]!.promise } as unknown as Caller,
@@ -89,10 +89,6 @@ test('keeps its rows after a failure, logs it once, and asks again when the prim
   assert.equal(progress.failures()[0]!.Data, 'declarations')
   await answer(prefix('a/'))
   assert.deepEqual(progress.failures(), [])
-})
-
-test('the primary asks nobody', () => {
-  assert.equal(setup([OURS], 'dc1').asked.length, 0)
 })
 
 test('asks a primary that has a server of Consul only if something is declared', async () => {

@@ -75,7 +75,7 @@ export function declarationsDuty(deps: DeclarationsDeps): DeclarationsDuty {
 
   const duty: DeclarationsDuty = {
     start() {
-      isLeading = Datacenter !== datacenter
+      isLeading = true
       duty.recheck()
     },
     stop() {

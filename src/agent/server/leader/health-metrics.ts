@@ -4,13 +4,16 @@
  */
 
 import type { CollectedGauges, Registry } from '../../../base/metrics/metrics.ts'
-import { type HealthReport, healthReport } from '../../../core/store/catalog/health-gauges.ts'
+import type { HealthReport } from '../../../core/store/catalog/health-gauges.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
+import { lazyModule } from '../../../host/process/descriptors.ts'
 import type { OnReload } from '../../config/reload.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
 import type { Duty } from './leadership.ts'
+
+const loadGauges = lazyModule(() => import('../../../core/store/catalog/health-gauges.ts'))
 
 export interface HealthMetricsDeps {
   config: Pick<RuntimeConfig, 'telemetry'>
@@ -34,6 +37,7 @@ export function healthMetricsDuty({ config, host, registry, reloads }: HealthMet
   let term: Term | undefined
 
   async function update(own: Term): Promise<void> {
+    const { healthReport } = await loadGauges()
     const used = settings
     const { rows } = store.snapshot()
     try {

@@ -1,6 +1,6 @@
 /** Assembles a server's leader duties, runs them while it leads, and forwards LAN member events to them. */
 
-import { type Disposables, stop } from '../../../base/disposables.ts'
+import { stop } from '../../../base/disposables.ts'
 import { lacksFeature } from '../../../core/gossip/feature-support.ts'
 import { failedFormerNames } from '../../../core/gossip/former-names.ts'
 import {
@@ -11,69 +11,35 @@ import {
 } from '../../../core/gossip/older-server.ts'
 import { isServer } from '../../../core/gossip/pools.ts'
 import { serverOf } from '../../../core/leader/autopilot.ts'
-import type { Host } from '../../../host/host.ts'
-import type { CertSigner } from '../../../host/x509/signer.ts'
 import type { AclToken } from '../../../model/acl/acl.ts'
-import type { Caller } from '../../../model/rpc.ts'
-import type { AgentTokens } from '../../acl/tokens.ts'
-import type { OnReload } from '../../config/reload.ts'
-import type { RuntimeConfig } from '../../config/runtime.ts'
-import type { Dispatch } from '../../dispatch/dispatch.ts'
+import { NOT_REPLICATING } from '../../../model/acl/replication.ts'
 import type { Leader } from '../../dispatch/handlers/handlers.ts'
-import type { WriteQueues } from '../../dispatch/writes/write-queue.ts'
 import { CaManager } from '../../mesh/ca/manager.ts'
-import type { Pools } from '../../network/gossip/pools.ts'
-import type { Pool } from '../../network/rpc/pool.ts'
-import type { RaftState } from '../../raft/open.ts'
 import { AclInitDuty } from './acl.ts'
-import { aclReplicationDuty } from './acl-replication.ts'
 import { apiGatewayDuty } from './api-gateways.ts'
-import { Autopilot, type AutopilotDeps } from './autopilot.ts'
-import { declarationsDuty } from './declarations.ts'
+import { Autopilot } from './autopilot.ts'
 import { drainsDuty } from './drains.ts'
 import { leaderDuties } from './duties.ts'
 import { expiredTokensDuty } from './expired-tokens.ts'
 import { featureGatesDuty } from './feature-gates.ts'
-import { federationDuty } from './federation-state.ts'
+import { type FederationDeps, federationDuty } from './federation-state.ts'
 import { IdentityDuty } from './identity.ts'
 import { kvHistoryDuty } from './kv-history.ts'
 import type { Leadership } from './leadership.ts'
 import { type Duty, takeLeadership } from './leadership.ts'
+import type { LeaderDeps, LeadingServer } from './leading-server.ts'
 import { listedServicesDuty } from './listed-services.ts'
 import { endedPeeringsDuty } from './peerings.ts'
 import { primaryCaller } from './primary-caller.ts'
 import { reconcileDuty } from './reconcile.ts'
 import type { ConfigReplicationDuty } from './replication.ts'
-import { replicationDuty } from './replication.ts'
 import { ReplicationProgress } from './replication-progress.ts'
+import type * as Secondary from './secondary.ts'
 import { unusedVirtualIpsDuty } from './unused-virtual-ips.ts'
 import { makeUpgrade } from './upgrade.ts'
 
 /** Long enough for a second packet. */
 const PING_MS = 750
-
-export interface LeaderDeps {
-  config: RuntimeConfig
-  host: Host
-  tokens: AgentTokens
-  signer: CertSigner
-  tls: Pick<AutopilotDeps, 'rejection'>
-  reloads: { onReload: OnReload }
-  disposables: Disposables
-}
-
-interface LeadingServer {
-  enrollment?: { foundCluster(): Promise<string> } | undefined
-  raft: Pick<RaftState, 'id' | 'copies' | 'store' | 'replica' | 'identity'>
-  pools: Pools
-  forwarding: { pool: Pool }
-  dispatch: Dispatch
-  ownStats: AutopilotDeps['ownStats']
-  writeQueues: WriteQueues
-  internalToken: string
-  /** The duties of other components. */
-  duties: Duty[]
-}
 
 export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
   healthSummary: Autopilot['summary']
@@ -82,7 +48,8 @@ export interface RunningLeader extends Leader, Pick<Leadership, 'reassert'> {
   requireServerToken(node: string): void
 }
 
-export function openLeader(agent: LeaderDeps, components: LeadingServer): RunningLeader {
+/** @param copying only in a secondary datacenter */
+export function openLeader(agent: LeaderDeps, components: LeadingServer, copying?: typeof Secondary): RunningLeader {
   const { config, host, tokens, signer, reloads, disposables } = agent
   const { raft, pools, forwarding, dispatch, ownStats, writeQueues } = components
   const { id: nodeId, store, replica } = raft
@@ -121,7 +88,9 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
       log,
     }),
   )
-  const { replication, federation, aclReplication, declarations, progress } = openReplication(agent, components, caller)
+  const progress = new ReplicationProgress(host)
+  const secondary = copying?.openSecondary(agent, components, caller, progress)
+  const federation = openFederation(agent, components, { caller, progress })
   const knowsPrimary = () => pools.members('wan').some(({ Tags }) => Tags.dc === config.primaryDatacenter)
   const aclInit = new AclInitDuty({
     config,
@@ -134,7 +103,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
     knowsPrimary,
     log,
   })
-  const upgrade = adopt(openUpgrade(agent, components, replication))
+  const upgrade = adopt(openUpgrade(agent, components, secondary?.entries))
   const expired = adopt(expiredTokensDuty({ host, store, replica, mayDelete, log: log.named('acl') }))
   const peerings = adopt(endedPeeringsDuty({ host, store, replica, log: log.named('peering') }))
   const virtualIps = adopt(unusedVirtualIpsDuty({ host, store, propose, log: log.named('connect') }))
@@ -182,9 +151,21 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
     identity.recheck()
   })
 
-  const duties: Duty[] = [timers, catalog, autopilot, progress, replication, federation, aclInit, aclReplication]
-  duties.push(declarations, expired, peerings, virtualIps, ca, upgrade, apiGateways, kvHistory, listedServices, gates)
-  duties.push(drains, identity)
+  const duties: Duty[] = [timers, catalog, autopilot, progress, federation, aclInit]
+  if (secondary !== undefined) duties.push(secondary.entries, secondary.acls, secondary.declarations)
+  duties.push(
+    expired,
+    peerings,
+    virtualIps,
+    ca,
+    upgrade,
+    apiGateways,
+    kvHistory,
+    listedServices,
+    gates,
+    drains,
+    identity,
+  )
   const leadership = takeLeadership({
     config,
     host,
@@ -201,7 +182,7 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
   disposables.defer(store.onListenerError(leadership.restart))
   reloads.onReload((fresh) => leadership.setBootstrapEntries(fresh.bootstrapEntries))
   return {
-    aclReplication: () => aclReplication.status(),
+    aclReplication: () => secondary?.acls.status() ?? NOT_REPLICATING,
     replicationFailures: () => progress.failures(),
     requireServerToken(node) {
       if (members().some(({ name }) => name === node)) aclInit.requireServerToken()
@@ -216,36 +197,32 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer): Runnin
   }
 }
 
-/** The duties that copy data from the primary datacenter. */
-function openReplication(agent: LeaderDeps, components: LeadingServer, caller: Pick<Caller, 'call'>) {
+function openFederation(
+  agent: LeaderDeps,
+  components: LeadingServer,
+  deps: Pick<FederationDeps, 'caller' | 'progress'>,
+) {
   const { config, host, tokens, disposables } = agent
-  const { raft, pools, internalToken } = components
-  const { store, replica } = raft
-  const { propose } = replica
+  const { store, replica } = components.raft
+  const { internalToken } = components
   const log = host.log.named('server').named('replication')
   const token = () => tokens.get('replication')
-  const olderServer = () => findOlderServer(pools.lanServers())
-  const { copies } = raft
-  const progress = new ReplicationProgress(host)
-  const common = { config, host, store, caller, progress, propose, token, log }
-  const replication = replicationDuty({ ...common, olderServer, copies })
-  const federation = federationDuty({ ...common, internalToken })
-  const aclLog = host.log.named('server').named('acl')
-  const aclReplication = aclReplicationDuty({ ...common, replica, tokens, copies, log: aclLog })
-  const declarations = declarationsDuty({ ...common, wanMembers: () => pools.wan?.serf.members() ?? [] })
-  for (const duty of [replication, federation, aclReplication, declarations]) disposables.adopt(duty, stop)
-  pools.onMember('wan', declarations.recheck)
-  tokens.onChange((kind) => {
-    if (kind !== 'replication') return
-    replication.restart()
-    federation.restart()
-    declarations.restart()
+  const federation = federationDuty({
+    ...deps,
+    config,
+    host,
+    store,
+    propose: replica.propose,
+    token,
+    internalToken,
+    log,
   })
-  return { replication, federation, aclReplication, declarations, progress }
+  tokens.onChange((kind) => kind === 'replication' && federation.restart())
+  return disposables.adopt(federation, stop)
 }
 
 /** The duty that upgrades the state of older versions, once no server and no primary datacenter needs its old form. */
-function openUpgrade({ config, host }: LeaderDeps, components: LeadingServer, replication: ConfigReplicationDuty) {
+function openUpgrade({ config, host }: LeaderDeps, components: LeadingServer, replication?: ConfigReplicationDuty) {
   const { raft, pools, writeQueues } = components
   const wanMembers = () => pools.wan?.serf.members() ?? []
   const upgrade = makeUpgrade({
@@ -265,10 +242,10 @@ function openUpgrade({ config, host }: LeaderDeps, components: LeadingServer, re
         ? undefined
         : { v4: '', v6: '', ...config.connect.virtualRanges, bindsIpv6: config.bindAddr.includes(':') },
     primaryMigrated: () =>
-      replication.allInEntries() && supportsIntentionEntries(wanMembers(), config.primaryDatacenter),
+      replication?.allInEntries() === true && supportsIntentionEntries(wanMembers(), config.primaryDatacenter),
     log: host.log.named('server').named('connect'),
   })
-  replication.onAllInEntries(upgrade.recheck)
+  replication?.onAllInEntries(upgrade.recheck)
   return upgrade
 }
 

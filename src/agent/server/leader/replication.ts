@@ -68,7 +68,6 @@ export interface ConfigReplicationDuty extends ReplicationDuty {
   onAllInEntries(listener: () => void): void
 }
 
-/** Does nothing in the primary datacenter. */
 export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
   const { config, host, store, caller, propose, token, olderServer, copies, progress, log } = deps
   const { datacenter, primaryDatacenter: Datacenter } = config
@@ -86,10 +85,8 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
    * Both watches write entries. One at a time, or one would restore an entry that the other has moved out of its way.
    */
   let lastWrite = Promise.resolve()
-  if (Datacenter !== datacenter) {
-    host.metrics.gauge('leader.replication.config-entries.status', () => entries.status)
-    host.metrics.gauge('leader.replication.config-entries.index', () => entries.index)
-  }
+  host.metrics.gauge('leader.replication.config-entries.status', () => entries.status)
+  host.metrics.gauge('leader.replication.config-entries.index', () => entries.index)
 
   /**
    * Proposes the commands in order, and repeats the refused ones for as long as others succeed: an entry may depend on
@@ -190,7 +187,6 @@ export function replicationDuty(deps: ReplicationDeps): ConfigReplicationDuty {
 
   const duty: ConfigReplicationDuty = {
     start() {
-      if (Datacenter === datacenter) return
       watches = [
         watchQuery(host, POLICIES.replication, {
           read: readEntries,
