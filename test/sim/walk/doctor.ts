@@ -2,6 +2,7 @@
 import type { Finding } from '../../../src/tools/doctor/finding.ts'
 import { runDoctor } from '../agents/doctor.ts'
 import { isReceiverDown } from './features/notifications.ts'
+import { explainsCopyFinding } from './features/sites/scene.ts'
 import type { Agent } from './model.ts'
 import type { Action } from './plan.ts'
 import type { Walk } from './walk.ts'
@@ -20,6 +21,7 @@ const IS_TRUE: Partial<Record<string, (walk: Walk, finding: Finding, at: Agent) 
   federation: (walk, finding) =>
     walk.model.agents.some(({ role, isReachable }) => role === 'remote' && !isReachable) ||
     namesReplacedRemote(walk, finding),
+  'kv-replication': (walk, { Summary }) => explainsCopyFinding(walk, Summary),
   maintenance: (_walk, _finding, at) => at.isInMaintenance,
   notifications: (walk, { Summary }) => isReceiverDown(walk) && Summary.includes('status 503'),
   services: (walk, finding, at) =>

@@ -107,11 +107,14 @@ class View {
       const link = federation.link(own, target.site)
       // A target serves only those who have the same declaration as it has.
       const mayRefuse = [own, target.site].some((site) => this.#views.get(site)!.declaration.since(now).includes(null))
+      const isNew = this.declaration
+        .since(now)
+        .some((each) => !each?.Nearest && !each?.Datacenters.includes(target.site.name))
       if (link !== 'down' || !isCalm) target.reachedAt = now
       const isUnnoticed = now < target.reachedAt + BOUNDS_MS.skip + DELIVERY_MS - BOUNDS_MS.failover
       const current = [
         ...(link === 'down' ? [] : instancesOf(target.site)),
-        ...(link === 'up' && !mayRefuse ? [] : [[]]),
+        ...(link === 'up' && !mayRefuse && !isNew ? [] : [[]]),
       ]
       if (federation.isResetting(own)) target.instances.revive(now)
       target.instances.update(now, current, link === 'down' ? isUnnoticed : link === 'unsure' || !isCalm)

@@ -18,6 +18,18 @@ export interface Scene {
 
 export const scenes = new WeakMap<Walk, Scene>()
 
+/** Whether the model confirms a finding of `consul doctor` about the copy in dc1. */
+export function explainsCopyFinding(walk: Walk, summary: string): boolean {
+  const scene = scenes.get(walk)
+  if (scene === undefined) return false
+  const { federation, copies } = scene
+  const { primary, sites } = federation
+  if (primary === sites[0]) return false
+  if (summary.includes('set aside')) return true
+  if (summary.includes('is not copied because of')) return copies.at(sites[0]).follows === undefined
+  return federation.link(sites[0], primary) === 'down' || primary.data.replication?.hasSource === false
+}
+
 export async function setUpScene(walk: Walk): Promise<void> {
   const withRole = (role: string) => walk.model.agents.filter((agent) => agent.role === role)
   if (withRole('remote').length === 0) throw new Error('the feature "sites" needs "dc2"')
