@@ -42,14 +42,12 @@ import { ResultTable } from './reads/table/table.ts'
 import { openAgentless } from './server/agentless/open.ts'
 import { openChecker } from './server/agentless/open-checker.ts'
 import { openServerBackups } from './server/backup/open.ts'
-import { failoverDuty } from './server/failover/open.ts'
 import { recordHistory, serveHistory } from './server/history/open.ts'
-import { openKvReplication } from './server/kv-replication/open.ts'
 import { healthMetricsDuty } from './server/leader/health-metrics.ts'
 import { keyExpiryDuty } from './server/leader/kv-expiry.ts'
 import { openLeader } from './server/leader/open.ts'
-import { primaryCaller } from './server/leader/primary-caller.ts'
 import { openReplicas } from './server/replicas/open.ts'
+import { openSites } from './server/sites.ts'
 import { openUseRecord } from './server/use/open.ts'
 import { openReadWorkers } from './server/workers/open.ts'
 import { startMonitors } from './server-monitors.ts'
@@ -162,29 +160,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const backups = await openServerBackups(agent, { raft, pools, snapshots, local, internalToken })
   const replicas = openReplicas(agent, { raft, snapshots, pools, forwarding, acls, dispatch })
   const history = await serveHistory(agent, { raft, pools, authorize: acls.authorize, journal })
-  const kvReplication = openKvReplication(
-    {
-      config: agent.config,
-      host,
-      raft,
-      caller: primaryCaller({ config: agent.config, caller: dispatch, servers: pools.lanServers }),
-      log: host.log.named('server').named('replication'),
-    },
-    acls.authorize,
-  )
-  const failover = failoverDuty(
-    {
-      datacenter,
-      host,
-      store: raft.store,
-      propose: (command) => raft.replica.propose(command),
-      caller: dispatch,
-      datacenters: () => dispatch.datacenters(),
-      hasOlderServer: () => supported.lacking('service-failover') !== undefined,
-      log: host.log.named('server').named('failover'),
-    },
-    agent.registry,
-  )
+  const sites = openSites(agent, { raft, pools, dispatch, features, acls })
   const duties = [
     disposables.adopt(peering.duty, stop),
     keyExpiry,
@@ -192,8 +168,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     backups,
     history.duty,
     replicas.duty,
-    disposables.adopt(kvReplication.duty, stop),
-    disposables.adopt(failover, stop),
+    ...sites.duties,
     disposables.adopt(healthMetricsDuty(agent, raft.store), stop),
     { start: local.leaderChanged, stop() {} },
   ]
@@ -226,7 +201,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     ...agentless.handlers,
     ...history.handlers,
     ...replicas.handlers,
-    ...kvReplication.handlers,
+    ...sites.handlers,
     ...use.handlers,
     ...(enrollment?.handlers ?? unenrolledHandlers(nodeName, acls.authorize)),
   }

@@ -105,15 +105,11 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
   }
 
   function takeNext(): Batch | undefined {
-    for (const batch of queue) {
-      queue.delete(batch)
-      return batch
-    }
-    for (const [name, text] of renewals) {
-      renewals.delete(name)
-      return { ...newBatch(), states: new Map([[name, text]]), isRenewal: true }
-    }
-    return undefined
+    for (const batch of queue) if (queue.delete(batch)) return batch
+    const [renewal] = renewals
+    if (renewal === undefined) return undefined
+    renewals.delete(renewal[0])
+    return { ...newBatch(), states: new Map([renewal]), isRenewal: true }
   }
 
   async function write(batch: Batch): Promise<Failure> {

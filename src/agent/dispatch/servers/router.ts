@@ -22,7 +22,7 @@ import {
 } from '../../../core/gossip/servers.ts'
 import { withoutStrays } from '../../../core/gossip/stray-servers.ts'
 import { drive } from '../../../host/drive.ts'
-import type { Cancel, Host } from '../../../host/host.ts'
+import type { Host } from '../../../host/host.ts'
 import { settledWithin } from '../../../host/sleep.ts'
 import type { QueryMeta, QueryOptions, ToDatacenter } from '../../../model/query.ts'
 import type { CallContext } from '../../../model/rpc.ts'
@@ -33,11 +33,10 @@ import type { QuorumGuard } from './call.ts'
 import { type LocalServers, ServerContact } from './contact.ts'
 import { isWaitingRead } from './hold.ts'
 import { type ProbeResult, ServerMonitor } from './server-monitor.ts'
+import { strayReview } from './stray-review.ts'
 
 /** How long a call waits for the probe of a server that gossip has marked as failed. */
 const FAILED_PROBE_MS: Millis = 1_000
-/** How often strays are looked for while servers disagree on their data. Gossip first spreads a restore's new data ID. */
-const STRAY_REVIEW_MS: Millis = 5_000
 
 export type SilenceListener = (address: string, stage: 'stalled' | 'suspect') => void
 
@@ -121,22 +120,8 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
     return isDoubtful ? known.map((server) => ({ ...server, failed: false })) : known
   }
 
-  let cancelStrayReview: Cancel | undefined
-  /** A blocking query that went to a stray while the others were unreachable would otherwise wait there for minutes. */
-  function dropStrays(): void {
-    cancelStrayReview = undefined
-    for (const each of servers.datacenters()) {
-      const live = each === datacenter ? [] : servers.of(each).filter(({ failed }) => !failed)
-      const kept = withoutStrays(live, isUnreachable)
-      if (kept === live) continue
-      for (const server of live) if (!kept.includes(server)) pool.drop(server.address)
-      reviewStraysSoon()
-    }
-  }
-  function reviewStraysSoon(): void {
-    cancelStrayReview ??= host.wake(host.now() + STRAY_REVIEW_MS, dropStrays)
-  }
-  if (area === 'wan') pools.onMember(area, reviewStraysSoon)
+  const strays = strayReview({ host, datacenter, servers, isUnreachable, pool })
+  if (area === 'wan') pools.onMember(area, strays.soon)
 
   function failed(server: ServerInfo): void {
     servers.failed(server)
@@ -201,7 +186,7 @@ export function runRouter({ host, pools, area, datacenter, holdMs, pool, gateway
       monitor.onReply(server, reply as Partial<QueryMeta>)
     },
     stop() {
-      cancelStrayReview?.()
+      strays.stop()
       contact.stop()
       driven.stop()
       monitor.stop()

@@ -198,25 +198,14 @@ export function openLeader(agent: LeaderDeps, components: LeadingServer, copying
 }
 
 function openFederation(
-  agent: LeaderDeps,
-  components: LeadingServer,
-  deps: Pick<FederationDeps, 'caller' | 'progress'>,
+  { config, host, tokens, disposables }: LeaderDeps,
+  { raft: { store, replica }, internalToken }: LeadingServer,
+  { caller, progress }: { caller: FederationDeps['caller']; progress: ReplicationProgress },
 ) {
-  const { config, host, tokens, disposables } = agent
-  const { store, replica } = components.raft
-  const { internalToken } = components
+  const { propose } = replica
   const log = host.log.named('server').named('replication')
   const token = () => tokens.get('replication')
-  const federation = federationDuty({
-    ...deps,
-    config,
-    host,
-    store,
-    propose: replica.propose,
-    token,
-    internalToken,
-    log,
-  })
+  const federation = federationDuty({ config, host, store, caller, progress, propose, token, internalToken, log })
   tokens.onChange((kind) => kind === 'replication' && federation.restart())
   return disposables.adopt(federation, stop)
 }
