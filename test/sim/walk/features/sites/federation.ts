@@ -172,8 +172,7 @@ export class Federation {
     this.#trouble(first, deadlines.availableAt)
     // These steps concern the servers of all datacenters.
     if (step === 'restart') for (const site of this.sites) this.#trouble(site, now + BOUNDS_MS.write)
-    if (step === 'suspend' && deadlines.resumedAt >= now - TICK_MS)
-      for (const site of this.sites) this.#trouble(site, now + BOUNDS_MS.election)
+    for (const site of this.sites) this.#trouble(site, deadlines.resumedAt + BOUNDS_MS.election)
     const isUnderWay = deadlines.restoredAt > now || (deadlines.isRecovering && now < deadlines.availableAt)
     if (model.stored.site !== first.data || isUnderWay) this.reset(first, model.stored.site)
   }
