@@ -28,7 +28,6 @@ const NOT_MODELLED: Record<string, Method[]> = {
     'ACL.ReplicationStatus',
     'ACL.WatchChanges',
     'Operator.Diagnose',
-    'Operator.Federation',
   ],
   'their effect is outside the store': [
     'ACL.OIDCAuthURL',

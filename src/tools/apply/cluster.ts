@@ -18,7 +18,7 @@ import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
 import { storedDefinition } from './core/definitions.ts'
 import type { Desired } from './core/desired.ts'
-import { decodeInventories, INVENTORY_PREFIX, NO_INVENTORY, setPrefix } from './core/inventory.ts'
+import { decodeInventories, INVENTORY_PREFIX, NO_INVENTORY, secretPrefixesOf, setPrefix } from './core/inventory.ts'
 import {
   ACL_KINDS,
   type DeclarationKind,
@@ -33,7 +33,7 @@ import {
 } from './core/items.ts'
 import type { Live } from './core/plan.ts'
 import { Refusal } from './core/problems.ts'
-import { missingToSee, readDeclaration, readSites, type Sites } from './declarations.ts'
+import { missingToSee, otherPrimary, readDeclaration, readSites, type Sites } from './declarations.ts'
 
 export interface Cluster {
   /** For reads. It stays below the agent's limits, and throws `HiddenPart` for a list that ACLs have filtered. */
@@ -54,6 +54,7 @@ export interface Cluster {
 }
 
 const CONSISTENT = { consistent: true }
+const PRIMARY_MS = 5000
 
 export class HiddenPart extends Refusal {}
 
@@ -160,6 +161,22 @@ export async function readInventories({ consul, lenient }: Cluster, set: string)
   return { inventories: decodeInventories(readable, set), hidesSets: true }
 }
 
+/**
+ * An agent without replicated prefixes cannot say which keys of a secondary are copies, and only the primary's sets say
+ * which copies are secret. A secondary must also work while its primary is lost.
+ */
+export async function readPrimarySecrets(cluster: Cluster, unsupported: Sites['unsupported']): Promise<string[]> {
+  if (!unsupported.has('replicated-prefix')) return []
+  try {
+    const datacenter = await otherPrimary(cluster)
+    if (datacenter === undefined) return []
+    const { value } = await cluster.lenient.kv.list(INVENTORY_PREFIX, { datacenter, timeoutMs: PRIMARY_MS })
+    return secretPrefixesOf(decodeInventories(value.map(keyOf), ''))
+  } catch {
+    return []
+  }
+}
+
 /** Reads the inventories, and then everything that the set's files or its inventory name. */
 export async function readLive(
   cluster: Cluster,
@@ -186,7 +203,7 @@ export async function readLive(
       if (needed) throw new Refusal(`ACLs may hide ${kind} ${name}, which would look absent. The token needs ${needed}`)
     },
   )
-  return { ...recorded, ...sites, items: found }
+  return { ...recorded, ...sites, items: found, primarySecrets: await readPrimarySecrets(cluster, sites.unsupported) }
 }
 
 /** The kinds of which teams have some objects each. */

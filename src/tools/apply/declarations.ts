@@ -10,7 +10,15 @@ import type { AgentSelf } from '../../cli/throttle.ts'
 import { lacksFeature, type TaggedMember, unsupportedMessage } from '../../core/gossip/feature-support.ts'
 import { isReadOnlyCopy } from '../../model/sites/kv-replication.ts'
 import { storedDefinition } from './core/definitions.ts'
-import { type Change, type DeclarationKind, type Definition, isDeclarationKind, type Kind } from './core/items.ts'
+import {
+  type Change,
+  type DeclarationKind,
+  type Definition,
+  FOLDERS,
+  isDeclarationKind,
+  type Kind,
+  kindOfId,
+} from './core/items.ts'
 import type { Primary } from './core/primary.ts'
 import { type Problem, problemOf } from './core/problems.ts'
 
@@ -69,7 +77,7 @@ function isUnavailable(error: unknown): boolean {
 const lacksMethod = (error: unknown) => errorOfResponse(error)?.kind === 'unknown-method'
 
 /** With ACLs, the servers tell any caller. A client agent's own setting may be missing. */
-async function otherPrimary({ lenient, hasAcls, settings, datacenter }: Agent): Promise<string | undefined> {
+export async function otherPrimary({ lenient, hasAcls, settings, datacenter }: Agent): Promise<string | undefined> {
   if (hasAcls) return (await lenient.acl.replication()).SourceDatacenter || undefined
   const { PrimaryDatacenter, Datacenter } = settings.Config ?? {}
   return PrimaryDatacenter && PrimaryDatacenter !== (datacenter || Datacenter) ? String(PrimaryDatacenter) : undefined
@@ -99,6 +107,15 @@ export async function missingToSee({ acl }: Consul, kind: DeclarationKind, name:
       : [{ Resource: 'operator' }, { Resource: 'key', Segment: name }]
   const decisions = await acl.authorize(sufficient.map((each) => ({ ...each, Access: 'read' })))
   return decisions.some(({ Allow }) => Allow) ? undefined : `${sufficient[0]!.Resource}:read`
+}
+
+/** Declarations that cannot be listed would look deleted, so that the set would lose them and never prune them. */
+export function unlistedProblems(unsupported: ReadonlyMap<Kind, string>, members: ReadonlySet<string>): Problem[] {
+  const kinds = new Set(Array.from(members, kindOfId))
+  const remedy = 'Use an agent that has them, or release them from the set with -forget'
+  return [...unsupported].flatMap(([kind, reason]) =>
+    kinds.has(kind) ? { message: `cannot read the set's ${FOLDERS[kind]}: ${reason}. ${remedy}` } : [],
+  )
 }
 
 /** The servers refuse a declaration while one of them, in any datacenter, lacks its feature. */

@@ -6,7 +6,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { counted } from '../../cli/kv/display.ts'
 import { withProgress } from '../../cli/progress.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
-import { type Cluster, openCluster, readInventories, readItems } from './cluster.ts'
+import { type Cluster, openCluster, readInventories, readItems, readPrimarySecrets } from './cluster.ts'
 import { ignoredWarning } from './core/checkout.ts'
 import { overlaps, SET_NAME, SET_NAME_RULE, secretsError } from './core/desired.ts'
 import { exportOf } from './core/exported.ts'
@@ -41,7 +41,7 @@ export async function exportTo(invocation: Invocation, flags: ExportFlags): Prom
   const marked = (flags['kv-secrets'] ?? []).map((prefix) => prefix.replace(/^\//, ''))
   const stray = secretsError(marked, prefixes)
   if (stray !== undefined) throw new Refusal(`-kv-secrets ${stray}`)
-  const secretPrefixes = [...new Set([...marked, ...(await recordedSecrets(cluster, name, prefixes, flags, output))])]
+  const recorded = await recordedSecrets(cluster, name, prefixes, flags, output)
 
   const read = () => readItems(consul, kinds, prefixes, () => true)
   const listed = await withProgress(io, () => 'Reading the cluster', read)
@@ -54,6 +54,8 @@ export async function exportTo(invocation: Invocation, flags: ExportFlags): Prom
     isCopy(item, primary) ? 'copies' : 'stored',
   )
   if (primary && copies.length > 0) output.warn(copiesWarning(copies, primary))
+  const inherited = (await readPrimarySecrets(cluster, unsupported)).filter((secret) => overlaps(secret, prefixes))
+  const secretPrefixes = [...new Set([...marked, ...recorded, ...inherited])]
   const options = { name, prefixes, secretPrefixes, withSecrets: flags.secrets ?? false, onWindows: isWindows }
   const { files, items, warnings } = exportOf(stored, options)
   writeSet(directory, files)

@@ -32,7 +32,7 @@ import { type Problem, problemOf, Refusal, refuseIfAny } from './core/problems.t
 import { danglingReferences } from './core/references.ts'
 import { definitionProblems, definitionWarnings, valueProblems } from './core/rehearsal.ts'
 import { batchText, referenceTo } from './core/render.ts'
-import { featureProblems } from './declarations.ts'
+import { featureProblems, unlistedProblems } from './declarations.ts'
 import { readSet } from './disk.ts'
 import { askGit } from './git.ts'
 import type { Output } from './output.ts'
@@ -84,6 +84,7 @@ export async function prepare(invocation: Invocation, options: PlanOptions): Pro
   const unordered = makePlan(desired, live, options, checkout)
   refuseIfAny(unordered.problems)
   refuseIfAny(await featureProblems(cluster, live.unsupported, unordered.changes))
+  if (!options.forget) refuseIfAny(unlistedProblems(live.unsupported, inventory.members))
   const namesDatacenters = unordered.changes.some(({ after }) => after?.kind === 'failover')
   const datacenters = namesDatacenters ? await cluster.consul.catalog.datacenters() : []
   refuseIfAny([

@@ -1,6 +1,6 @@
 /** `export`, `diff` and `apply` with failovers and replicated prefixes, in a primary and a secondary datacenter. */
 import assert from 'node:assert/strict'
-import { mkdirSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import type { KVReplication, ListedFailover } from '../../../src/api/index.ts'
@@ -152,6 +152,28 @@ test('a prefix is removed before one that overlaps it is declared, and before it
   assert.match(text, /keep their copies of shop\/a as ordinary keys, without the changes of 1 key/)
   assert.equal(steps(text)[0], 'Deleted replicated-prefix shop/a')
   assert.deepEqual([await failovers(dc1), await replications(dc1)], [[], []])
+})
+
+test('through a client agent of Consul, copies stay secret, and a set keeps its declarations', {
+  skip: missing('1.16.4'),
+}, async () => {
+  const manifest = { 'apply.hcl': 'name = "bank"\nkv_prefixes = ["bank/"]\nkv_secrets = ["bank/pin"]' }
+  const keys = { ...manifest, 'kv/bank/pin': 'hunter2' }
+  await apply(dc1, set('bank', { ...keys, ...prefix('bank/') }))
+  await all.until('the copy', async () => (await dc2.request('GET', '/v1/kv/bank/pin')).status === 200)
+  const theirs = { kind: '1.16.4', settings: SITE_SETTINGS } as const
+  const near = await all.start({ ...theirs, name: 'near', lan: [dc1] })
+  const far = await all.start({ ...theirs, name: 'far', datacenter: 'dc2', lan: [dc2] })
+  for (const each of [near, far])
+    await all.until('the client agent', async () => (await each.request('GET', '/v1/kv/bank/pin')).status === 200)
+  const other = set('other', { 'apply.hcl': 'name = "other"\nkv_prefixes = ["bank/"]', 'kv/bank/pin': 'mine' })
+  const { text } = await consul(far, 'diff', '-adopt', other)
+  assert.ok(text.includes('bank/pin') && !text.includes('hunter2'), text)
+  const folder = join(all.folder, 'through-consul')
+  await succeeds(far, 'export', '-kv=bank/', folder)
+  assert.doesNotMatch(readFileSync(join(folder, 'kv/bank/pin'), 'utf8'), /hunter2/)
+  await refuses(near, /cannot read the set's replicated-prefixes/, '-prune', set('bank', keys))
+  await apply(near, '-forget', set('bank', keys))
 })
 
 test('a server of Consul in another datacenter stops only a set with declarations', {

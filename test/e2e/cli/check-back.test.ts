@@ -136,6 +136,7 @@ test('it names each stored feature, without terminal controls', async () => {
     'kv retention -age=30d app/',
     'drain start -node=far -reason=disk -force',
     'services failover -to=nearest web',
+    'kv replicate app/',
     'operator feature set api-gateway-upstream-routing enabled',
   ]) {
     const { code, err } = await run(command.split(' '), { env: envOf(server) })

@@ -53,6 +53,8 @@ export interface Live {
   hidesSets?: boolean
   /** Set in a secondary datacenter, if it has copies or the set has declarations. */
   primary?: Primary | undefined
+  /** The secret prefixes of the primary datacenter's sets, if keys here may be copies of theirs. */
+  primarySecrets?: readonly string[]
 }
 
 export interface PlanOptions {
@@ -93,7 +95,7 @@ export interface Plan {
 
 export function makePlan({ manifest, items }: Desired, live: Live, options: PlanOptions, checkout?: Checkout): Plan {
   const recorded = secretPrefixesOf(live.inventories)
-  const secretPrefixes = [...manifest.secretPrefixes, ...recorded]
+  const secretPrefixes = [...manifest.secretPrefixes, ...recorded, ...(live.primarySecrets ?? [])]
   const plan: Plan = {
     changes: [],
     unchanged: 0,
