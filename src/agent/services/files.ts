@@ -11,7 +11,7 @@ import type { Clock, DiskHung } from '../../host/disk/hang-watch.ts'
 import { HUNG_FILES_MAX } from '../../host/disk/watched-disk.ts'
 import { settledWithin } from '../../host/sleep.ts'
 import { fileName } from './file-names.ts'
-import { type Failure, fileWriter, type SmallFiles } from './file-writer.ts'
+import { type Failure, type FileWriter, fileWriter, type SmallFiles } from './file-writer.ts'
 import { type Contents, onlyRemoves } from './journal.ts'
 
 /** On a healthy disk, a new status of a check is durable when its heartbeat is acknowledged. */
@@ -56,11 +56,7 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
   let hang: { error: DiskHung; backlog: Batch } | undefined
 
   function store(changes: FileChange[], ticket?: number): void {
-    let batch = newBatch()
-    for (const { folder, id, value } of changes) {
-      const contents = folder === 'checks/state' ? batch.states : batch.definitions
-      contents.set(fileName(folder, id), value === undefined ? null : JSON.stringify(value))
-    }
+    let batch = batchOf(changes)
     const isBeat = isHeartbeat(batch)
     if (isBeat && changes[0]!.isRenewal) return renew(batch.states, ticket)
     for (const [name, text] of batch.states) {
@@ -98,29 +94,10 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
   }
 
   async function drain(): Promise<void> {
-    for (running = takeNext(); running !== undefined; running = takeNext()) {
+    for (running = takeNext(queue, renewals); running !== undefined; running = takeNext(queue, renewals)) {
       for (const name of running.states.keys()) if (heartbeats.get(name) === running) heartbeats.delete(name)
-      running.finish(await write(running))
+      running.finish(await write(writer, running))
     }
-  }
-
-  function takeNext(): Batch | undefined {
-    for (const batch of queue) {
-      queue.delete(batch)
-      return batch
-    }
-    for (const [name, text] of renewals) {
-      renewals.delete(name)
-      return { ...newBatch(), states: new Map([[name, text]]), isRenewal: true }
-    }
-    return undefined
-  }
-
-  async function write(batch: Batch): Promise<Failure> {
-    const failure = isHeartbeat(batch) ? undefined : await writer.commit(batch.definitions)
-    if (failure !== undefined && !onlyRemoves(batch.definitions)) return failure
-    await writer.putStates(batch.states)
-    return failure
   }
 
   function onHang(error: DiskHung): () => void {
@@ -149,13 +126,8 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
     async written(ticket = -1) {
       const batch = byTicket.get(ticket)
       byTicket.delete(ticket)
-      if (batch === 'renewal') return
       if (batch === undefined) await lastRegistration
-      else if (isHeartbeat(batch)) await settledWithin(clock, STATE_WAIT_MS, batch.done)
-      else {
-        const failure = await batch.done
-        if (failure !== undefined) throw failure.error
-      }
+      else if (batch !== 'renewal') await outcomeOf(batch, clock)
     },
     async close() {
       enqueue({ ...newBatch(), states: new Map(renewals) })
@@ -165,6 +137,40 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
       writer.close()
     },
   }
+}
+
+function batchOf(changes: readonly FileChange[]): Batch {
+  const batch = newBatch()
+  for (const { folder, id, value } of changes) {
+    const contents = folder === 'checks/state' ? batch.states : batch.definitions
+    contents.set(fileName(folder, id), value === undefined ? null : JSON.stringify(value))
+  }
+  return batch
+}
+
+function takeNext(queue: Set<Batch>, renewals: Contents): Batch | undefined {
+  for (const batch of queue) {
+    queue.delete(batch)
+    return batch
+  }
+  for (const [name, text] of renewals) {
+    renewals.delete(name)
+    return { ...newBatch(), states: new Map([[name, text]]), isRenewal: true }
+  }
+  return undefined
+}
+
+async function write(writer: FileWriter, batch: Batch): Promise<Failure> {
+  const failure = isHeartbeat(batch) ? undefined : await writer.commit(batch.definitions)
+  if (failure !== undefined && !onlyRemoves(batch.definitions)) return failure
+  await writer.putStates(batch.states)
+  return failure
+}
+
+async function outcomeOf(batch: Batch, clock: Clock): Promise<void> {
+  if (isHeartbeat(batch)) return void (await settledWithin(clock, STATE_WAIT_MS, batch.done))
+  const failure = await batch.done
+  if (failure !== undefined) throw failure.error
 }
 
 function newBatch(definitions: Contents = new Map()): Batch {

@@ -59,7 +59,7 @@ export async function* gzipChunks(
 /** Without a name or a time, from an unknown system (RFC 1952). */
 const HEADER = Uint8Array.of(0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff)
 /** An empty last block. */
-const LAST_BLOCK = [3, 0]
+const LAST_BLOCK = Uint8Array.of(3, 0)
 
 /** Compresses a part of a stream without reference to any other, so that it fits into any stream of `gzipParts`. */
 export function deflatePart(bytes: Uint8Array): Promise<Uint8Array> {
@@ -88,7 +88,7 @@ export async function* gzipParts(
   const trailer = Buffer.alloc(8)
   trailer.writeUInt32LE(checksum)
   trailer.writeUInt32LE(length % 2 ** 32, 4)
-  yield Uint8Array.of(...(header ?? []), ...LAST_BLOCK, ...trailer)
+  yield Buffer.concat([header ?? new Uint8Array(0), LAST_BLOCK, trailer])
 }
 
 /** Whether `Accept-Encoding` lists gzip with a non-zero weight (RFC 9110 section 12.5.3). */
