@@ -88,7 +88,7 @@ export async function* gzipParts(
   const trailer = Buffer.alloc(8)
   trailer.writeUInt32LE(checksum)
   trailer.writeUInt32LE(length % 2 ** 32, 4)
-  yield Buffer.concat([header ?? Buffer.of(), LAST_BLOCK, trailer])
+  yield Buffer.concat([header ?? new Uint8Array(0), LAST_BLOCK, trailer])
 }
 
 /** Whether `Accept-Encoding` lists gzip with a non-zero weight (RFC 9110 section 12.5.3). */
