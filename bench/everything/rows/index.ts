@@ -7,8 +7,18 @@ import { DNS_ROWS } from './dns.ts'
 import { KV_ROWS } from './kv.ts'
 import { MESH_ROWS } from './mesh.ts'
 import { OPERATOR_ROWS } from './operator.ts'
+import { SITES_ROWS } from './sites.ts'
 
-export const ROWS: Row[] = [KV_ROWS, CATALOG_ROWS, DNS_ROWS, AGENT_ROWS, ACL_ROWS, MESH_ROWS, OPERATOR_ROWS].flat()
+export const ROWS: Row[] = [
+  KV_ROWS,
+  CATALOG_ROWS,
+  DNS_ROWS,
+  AGENT_ROWS,
+  ACL_ROWS,
+  MESH_ROWS,
+  SITES_ROWS,
+  OPERATOR_ROWS,
+].flat()
 
 /** They pass through the code that most rows share: HTTP, DNS, RPC, ACLs and Raft. */
 export const COMMON_ROWS: Row[] = [
