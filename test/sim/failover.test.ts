@@ -175,6 +175,19 @@ test('a target that is cut off or hangs is skipped within 5 s, but not one that 
   })
 })
 
+test('a target that lacks the declaration is not listed as reachable', () => {
+  const dc = new Sites()
+  return withWeb(dc, async () => {
+    const listed = async () => JSON.parse((await dc.send('GET /v1/failovers', '', { at: dc.dc2[0]! })).slice(4))
+    dc.cutOff([dc.dc3])
+    await dc.declare('web')
+    await dc.sleep(5_000)
+    assert.deepEqual((await listed())[0].Reachable, ['dc1'])
+    for (const { ip } of dc.servers) dc.network.delay(dc.dc3.ip, ip, 1)
+    await dc.until('dc3 to be reachable', async () => (await listed())[0].Reachable.length === 2)
+  })
+})
+
 test('an election and restores keep the answer, and without a leader it lasts for the stated age', () => {
   const dc = new Sites({ servers: 3 })
   return withWeb(dc, async () => {

@@ -1,6 +1,7 @@
 /** A declared prefix is copied to the secondary datacenters in whole states, and nothing that was acknowledged is lost. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { KVSetAside } from '../../src/model/sites/kv-replication.ts'
 import type { Machine } from './agents/machine.ts'
 import { inSites, type Keys, PREFIX, type Sites } from './kv-replication/sites.ts'
 
@@ -280,6 +281,28 @@ test('what a restore of the primary replaces is set aside, and a restore of the 
     const [entry, ...others] = (await sites.reaches(dc2, 'current')).SetAside
     assert.deepEqual([entry?.Count, entry?.Keys, entry?.Server, others], [2, ['config/a', 'config/c'], dc2.name, []])
     assert.deepEqual(await setAsideKeys(sites, dc2, entry!.File), recent)
+  }))
+
+test('a listed file of keys that were set aside outlasts those of other prefixes, and refused wipes save nothing', () =>
+  inSites([1, 1], async (sites, dc1, dc2) => {
+    await sites.declare()
+    await sites.must(dc1, 'PUT /v1/kv-replication/other/')
+    await sites.reaches(dc2, 'current')
+    const empty = await sites.save(dc1)
+    for (let round = 0; round < 11; round++) {
+      const key = round === 3 ? 'config/precious' : 'other/a'
+      const has = async () => (await sites.at(dc2, `GET /v1/kv/${key}`)).startsWith('200')
+      // Each file is larger than the last, so that none is kept for its size.
+      await sites.put(dc1, { [key]: 'x'.repeat(1000 * round) })
+      await sites.until('the copy', has)
+      await sites.restore(dc1, empty)
+      await sites.until('the restore', async () => !(await has()))
+    }
+    assert.match(await sites.at(dc2, 'DELETE /v1/kv/?recurse'), /^400 /)
+    await sites.sleep(1000)
+    assert.deepEqual(await dc2.disk.smallFiles.listFiles('before-wipe'), [])
+    const [{ File }] = (await sites.reaches(dc2, 'current')).SetAside as [KVSetAside]
+    assert.deepEqual(Object.keys(await setAsideKeys(sites, dc2, File)), ['config/precious'])
   }))
 
 test('a copy waits while what it would lose cannot be saved', () =>

@@ -23,12 +23,7 @@ const SEEDS = Number(process.env.PROCONSUL_SIM_SEEDS ?? 1)
  * runs none of those that need the leader.
  */
 const NOT_MODELLED: Record<string, Method[]> = {
-  'they only read': [
-    'ACL.Authorize',
-    'ACL.ReplicationStatus',
-    'ACL.WatchChanges',
-    'Operator.Diagnose',
-  ],
+  'they only read': ['ACL.Authorize', 'ACL.ReplicationStatus', 'ACL.WatchChanges', 'Operator.Diagnose'],
   'their effect is outside the store': [
     'ACL.OIDCAuthURL',
     ...(['Callers.Confirm', 'Callers.Merge', 'Callers.Report'] as const),

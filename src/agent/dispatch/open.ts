@@ -176,7 +176,7 @@ function environment(
     expiry: keyExpiry.env,
     registering: agentless.registering,
     isProbed: agentless.isProbed,
-    wiping: () => raft.copies.beforeWipe(),
+    wiping: () => raft.copyGuard?.hasCopies() || raft.copies.beforeWipe(),
     datacenter: config.datacenter,
     node: config.nodeName,
     limits: config.repetitionLimits,

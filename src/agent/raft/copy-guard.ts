@@ -50,6 +50,11 @@ export class CopyGuard {
     return outcome
   }
 
+  /** Whether a deletion of all keys would be refused. */
+  hasCopies(): boolean {
+    return this.#held.length > 0 || this.#store.read(claimedPrefixes).length > 0
+  }
+
   /** Refuses the writes of others to the prefix until `run` has ended. */
   async holding<T>(prefix: string, run: () => Promise<T>): Promise<T> {
     this.#held.push(prefix)

@@ -78,15 +78,16 @@ export class StateCopies {
   /**
    * Unlike other replicated data, keys can wait until their copy is saved.
    * @param changedAt the last change of the keys that are about to be replaced. Prefixes share a copy that has it
+   * @param listed the paths that users are told of, which are kept
    * @returns the file's path; "" in dev mode, which has no disk
    */
-  async beforeKeyReplication(changedAt: Index): Promise<string> {
+  async beforeKeyReplication(changedAt: Index, listed: readonly string[]): Promise<string> {
     const { host, store, config } = this.#deps
     if (config.dev) return ''
     const last = this.#keys
     if (last && last.index >= changedAt && last.restore === store.lastRestore && host.now() < last.until)
       return last.file
-    const file = this.#save('key-replication')
+    const file = this.#save('key-replication', listed)
     const own = { file, index: store.applied, restore: store.lastRestore, until: host.now() + SHARED_MS }
     this.#keys = own
     file.catch(() => {
@@ -123,7 +124,7 @@ export class StateCopies {
   }
 
   /** Captures the state at once, before any wait for the disk. @returns the file's path */
-  async #save(occasion: Occasion): Promise<string> {
+  async #save(occasion: Occasion, kept: readonly string[] = []): Promise<string> {
     const { disk, config } = this.#deps
     let name = ''
     const writing = archiveAppliedState(this.#deps, async (archive, stateBytes) => {
@@ -131,7 +132,7 @@ export class StateCopies {
       if (free < spaceNeeded(stateBytes)) throw new Error('the disk is nearly full')
       name = await this.#nextName(occasion)
       await disk.writeArchive(name, archive)
-      await this.#saved(occasion, name)
+      await this.#saved(occasion, name, kept)
     })
     this.#writing.add(writing)
     await writing.finally(() => this.#writing.delete(writing))
@@ -147,14 +148,15 @@ export class StateCopies {
     return pathOf(occasion, this.#lastNumber)
   }
 
-  async #saved(occasion: Occasion, name: string): Promise<void> {
+  async #saved(occasion: Occasion, name: string, kept: readonly string[] = []): Promise<void> {
     const { host, disk, config } = this.#deps
     this.#log.warn(`saved the state before the ${occasion}`, { file: `${config.dataDir}/${name}` })
     // A file may have been removed since it was listed.
     const measure = async (time: WallMs) => ({ time, bytes: await disk.sizeOf(pathOf(occasion, time)).catch(() => 0) })
     const surplus = surplusCopies(await Promise.all((await this.#list(occasion)).map(measure)), host.date())
+    const paths = surplus.map((number) => pathOf(occasion, number))
     // The next copy tries again.
-    await Promise.allSettled(surplus.map((number) => disk.removeFile(pathOf(occasion, number))))
+    await Promise.allSettled(paths.map((path) => kept.some((each) => each.endsWith(path)) || disk.removeFile(path)))
   }
 
   async #list(occasion: Occasion): Promise<number[]> {

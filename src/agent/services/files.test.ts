@@ -76,7 +76,7 @@ test('heartbeats do not wait for a hung disk, which later gets only the newest s
 
 const renewal = (id: string, n: number) => [{ folder: 'checks/state', id, value: { id, n }, isRenewal: true } as const]
 
-test('a renewal waits for no write, and is written after every other change', async () => {
+test('a renewal waits for no write, and takes turns with the other changes', async () => {
   const { disk, clock, hang, resume, started } = hangingDisk()
   const files = localFiles(disk, clock, silentLog)
   hang()
@@ -90,7 +90,7 @@ test('a renewal waits for no write, and is written after every other change', as
   await files.close()
   assert.deepEqual(
     started,
-    ['a', 'changed', 'gone', 'b'].map((id) => fileName('checks/state', id)),
+    ['a', 'changed', 'b', 'gone'].map((id) => fileName('checks/state', id)),
   )
   assert.deepEqual(new Set((await files.read()).states), new Set([{ id: 'a', n: 0 }, { id: 'b', n: 2 }, {}]))
 })

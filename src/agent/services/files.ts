@@ -2,7 +2,7 @@
  * Queues the changes of persisted registrations, and stores those of each request as one transaction (journal.ts). The
  * state of a TTL check only spares it a critical status after a restart, so it is no part of a transaction, and a
  * heartbeat neither fails with the disk nor waits long for it. One that only renews a stored status does not wait at
- * all, and is written when nothing else is: a crash before that leaves the same status with its previous expiry.
+ * all, and a crash before its write leaves the same status with its previous expiry.
  */
 import type { Log } from '../../base/logging/log.ts'
 import type { Millis } from '../../base/text/units.ts'
@@ -94,7 +94,7 @@ export function localFiles(disk: SmallFiles, clock: Clock, log: Log): LocalFiles
   }
 
   async function drain(): Promise<void> {
-    for (running = takeNext(queue, renewals); running !== undefined; running = takeNext(queue, renewals)) {
+    for (running = takeNext(queue, renewals); running !== undefined; running = takeNext(queue, renewals, running)) {
       for (const name of running.states.keys()) if (heartbeats.get(name) === running) heartbeats.delete(name)
       running.finish(await write(writer, running))
     }
@@ -148,16 +148,16 @@ function batchOf(changes: readonly FileChange[]): Batch {
   return batch
 }
 
-function takeNext(queue: Set<Batch>, renewals: Contents): Batch | undefined {
-  for (const batch of queue) {
-    queue.delete(batch)
+/** Renewals and other changes take turns, so that no stream of the one holds back the other. */
+function takeNext(queue: Set<Batch>, renewals: Contents, last?: Batch): Batch | undefined {
+  const [batch] = queue
+  const [renewal] = renewals
+  if (renewal === undefined || (batch !== undefined && last?.isRenewal)) {
+    if (batch !== undefined) queue.delete(batch)
     return batch
   }
-  for (const [name, text] of renewals) {
-    renewals.delete(name)
-    return { ...newBatch(), states: new Map([[name, text]]), isRenewal: true }
-  }
-  return undefined
+  renewals.delete(renewal[0])
+  return { ...newBatch(), states: new Map([renewal]), isRenewal: true }
 }
 
 async function write(writer: FileWriter, batch: Batch): Promise<Failure> {

@@ -55,5 +55,7 @@ export const FAILOVER_ROW_PREFIX = 'proconsul-failover:'
 /** The targets of failovers that can be reached, as JSON, and when a leader last vouched for that. */
 export const FAILOVER_TARGETS = 'proconsul-failover-targets'
 export const FAILOVER_VOUCHED = 'proconsul-failover-vouched'
+/** The services whose declaration a target lacks, as JSON: a list of "SERVICE DATACENTER". */
+export const FAILOVER_REFUSED = 'proconsul-failover-refused'
 /** Starts the key of this datacenter's record of each replicated KV prefix (core/store/sites/copies.ts). */
 export const COPY_PREFIX = 'proconsul-copy:'

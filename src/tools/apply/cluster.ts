@@ -162,11 +162,11 @@ export async function readInventories({ consul, lenient }: Cluster, set: string)
 }
 
 /**
- * An agent without replicated prefixes cannot say which keys of a secondary are copies, and only the primary's sets say
- * which copies are secret. A secondary must also work while its primary is lost.
+ * Only the primary's sets say which copies in a secondary are secret. An older agent cannot say which keys are copies, and
+ * none can once their declaration is removed. A secondary must also work while its primary is lost.
  */
-export async function readPrimarySecrets(cluster: Cluster, unsupported: Sites['unsupported']): Promise<string[]> {
-  if (!unsupported.has('replicated-prefix')) return []
+export async function readPrimarySecrets(cluster: Cluster, kinds: readonly Kind[]): Promise<string[]> {
+  if (!kinds.includes('key')) return []
   try {
     const datacenter = await otherPrimary(cluster)
     if (datacenter === undefined) return []
@@ -203,7 +203,7 @@ export async function readLive(
       if (needed) throw new Refusal(`ACLs may hide ${kind} ${name}, which would look absent. The token needs ${needed}`)
     },
   )
-  return { ...recorded, ...sites, items: found, primarySecrets: await readPrimarySecrets(cluster, sites.unsupported) }
+  return { ...recorded, ...sites, items: found, primarySecrets: await readPrimarySecrets(cluster, [...kinds]) }
 }
 
 /** The kinds of which teams have some objects each. */

@@ -54,7 +54,7 @@ export async function exportTo(invocation: Invocation, flags: ExportFlags): Prom
     isCopy(item, primary) ? 'copies' : 'stored',
   )
   if (primary && copies.length > 0) output.warn(copiesWarning(copies, primary))
-  const inherited = (await readPrimarySecrets(cluster, unsupported)).filter((secret) => overlaps(secret, prefixes))
+  const inherited = (await readPrimarySecrets(cluster, kinds)).filter((secret) => overlaps(secret, prefixes))
   const secretPrefixes = [...new Set([...marked, ...recorded, ...inherited])]
   const options = { name, prefixes, secretPrefixes, withSecrets: flags.secrets ?? false, onWindows: isWindows }
   const { files, items, warnings } = exportOf(stored, options)

@@ -12,13 +12,14 @@ import {
   type TargetsInput,
 } from '../../../core/leader/failover-targets.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
+import { fold } from '../../../core/store/engine/tables.ts'
 import { declarations } from '../../../core/store/sites/declarations.ts'
 import { declaredIn, hasFailovers, ownerOfRow, servedTargets } from '../../../core/store/sites/failover.ts'
 import type { Store } from '../../../core/store/store.ts'
 import { systemMetadata } from '../../../core/store/system-metadata.ts'
 import { type Driven, drive } from '../../../host/drive.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
-import { FAILOVER_TARGETS, FAILOVER_VOUCHED } from '../../../model/cluster/system-metadata.ts'
+import { FAILOVER_REFUSED, FAILOVER_TARGETS, FAILOVER_VOUCHED } from '../../../model/cluster/system-metadata.ts'
 import type { Caller } from '../../../model/rpc.ts'
 import { UNCONFIRMED_MS_MAX } from '../../../model/sites/failover.ts'
 import { failoverGauges } from './gauges.ts'
@@ -151,7 +152,7 @@ export class Following {
   }
 
   #targetAt(datacenter: string): Target {
-    const deps = { ...this.#deps, writer: this.#rows, report: this.#driven.send }
+    const deps = { ...this.#deps, writer: this.#rows, report: this.#driven.send, onLacking: () => this.#reviewSoon() }
     const target = this.#targets.get(datacenter) ?? new Target(datacenter, deps)
     this.#targets.set(datacenter, target)
     return target
@@ -167,6 +168,9 @@ export class Following {
     const writes = [...more]
     if (before.join() !== served.join())
       writes.push([FAILOVER_TARGETS, served.length > 0 ? JSON.stringify(served) : undefined])
+    const lacking = [...this.#targets].flatMap(([name, { lacking }]) => lacking.map((each) => `${fold(each)} ${name}`))
+    const refused = lacking.length > 0 ? JSON.stringify(lacking) : undefined
+    if (refused !== systemMetadata(txn, FAILOVER_REFUSED)) writes.push([FAILOVER_REFUSED, refused])
     if (this.#order?.length === 0 && systemMetadata(txn, FAILOVER_VOUCHED) !== undefined)
       writes.push([FAILOVER_VOUCHED])
     for (const datacenter of served)

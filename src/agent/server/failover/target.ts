@@ -26,12 +26,16 @@ export interface TargetDeps {
   caller: Pick<Caller, 'call'>
   writer: Writer
   report(input: TargetsInput): void
+  /** Called when `lacking` has changed. */
+  onLacking(): void
   log: Log
 }
 
 export class Target {
   /** Why the last call has failed; "" if it has not. */
   lastError = ''
+  /** The services that it has refused for too long. */
+  lacking: readonly string[] = []
   readonly #datacenter: string
   readonly #deps: TargetDeps
   /** What is stored of each service, by its folded name. */
@@ -141,9 +145,11 @@ export class Target {
   #abandon(refused: readonly string[]): ServiceUpdate[] {
     const now = this.#deps.host.now()
     this.#refusedSince = new Map(refused.map((name) => [name, this.#refusedSince.get(name) ?? now]))
-    const isDue = (name: string) =>
-      now - this.#refusedSince.get(name)! >= SILENCE_MS - WAIT_MS && this.#stored.get(fold(name))?.Version !== ''
-    return refused.filter(isDue).map((Service) => {
+    const before = this.lacking
+    this.lacking = refused.filter((name) => now - this.#refusedSince.get(name)! >= SILENCE_MS - WAIT_MS)
+    if (before.join(' ') !== this.lacking.join(' ')) this.#deps.onLacking()
+    const unemptied = this.lacking.filter((name) => this.#stored.get(fold(name))?.Version !== '')
+    return unemptied.map((Service) => {
       const advice = 'check the replication token of the secondary datacenter'
       this.#deps.log.warn(`skipping a failover target that lacks the declaration; ${advice}`, {
         service: Service,

@@ -17,6 +17,7 @@ import {
   copyRecord,
   declaredAt,
   recordCommand,
+  recordedPrefixes,
   type StoredRecord,
 } from '../../../core/store/sites/copies.ts'
 import type { Cancel } from '../../../host/host.ts'
@@ -283,7 +284,9 @@ export class Copier {
   async #setAside({ count, listed }: OwnKeys): Promise<KVSetAside> {
     const { config, host, raft, log } = this.#deps
     const prefix = this.#prefix
-    const File = await raft.copies.beforeKeyReplication(this.#changedAt).catch((error: unknown) => {
+    const records = raft.store.read((txn) => recordedPrefixes(txn).map((each) => copyRecord(txn, each)))
+    const files = records.flatMap((record) => recentSetAside(record, host.date())).map(({ File }) => File)
+    const File = await raft.copies.beforeKeyReplication(this.#changedAt, files).catch((error: unknown) => {
       throw refused(`cannot set aside the keys that the primary datacenter no longer has: ${messageOf(error)}`)
     })
     const fields = { prefix, keys: count, first: listed[0]?.Key, file: File }

@@ -22,8 +22,8 @@ import type { ReplicationDeps, Tenure } from './deps.ts'
 
 export const newHash: NewHash = () => createHash('sha256')
 
-/** Larger changes are found by a comparison, and sent span by span. */
-const CHANGES_BYTES_MAX = 1 << 20
+/** Larger changes are found by a comparison, and sent span by span. The writes during one must seldom cause the next. */
+const CHANGES_BYTES_MAX = 8 << 20
 /** A comparison retains the rows that were replaced since it began. Each secondary has at most one. */
 const COMPARISONS_MAX = 64
 const COMPARISON_IDLE_MS: Millis = 60_000

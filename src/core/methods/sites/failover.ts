@@ -6,7 +6,7 @@ import { SliceCounter } from '../../../base/slices.ts'
 import { failoverError, type ListedFailover, type ServiceUpdate } from '../../../model/sites/failover.ts'
 import { fold } from '../../store/engine/tables.ts'
 import { declarations, declareCommand, findDeclaration, removeCommand } from '../../store/sites/declarations.ts'
-import { failedOverNames, reachableTargets } from '../../store/sites/failover.ts'
+import { failedOverNames, lacksDeclaration, reachableTargets } from '../../store/sites/failover.ts'
 import { exportedInstances, exportedText } from '../../store/sites/failover-exports.ts'
 import { systemMetadataIndex } from '../../store/system-metadata.ts'
 import { refused, requirePermission } from '../errors.ts'
@@ -69,7 +69,7 @@ export const failoverMethods = {
       const { Service, Datacenters, Nearest, Tags } = declared
       const state = yield* failedOverNames(txn, declared)
       Index = Math.max(Index, state.Index)
-      const Reachable = [...reachableTargets(txn, declared)]
+      const Reachable = reachableTargets(txn, declared).filter((each) => !lacksDeclaration(txn, Service, each))
       Failovers.push({ Service, Datacenters, Nearest, Tags, FailedOver: state.FailedOver, Reachable })
       if (slice.full(8)) yield
     }

@@ -6,7 +6,12 @@ import type { Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/text/units.ts'
 import type { CheckServiceNode } from '../../../model/catalog/health-methods.ts'
 import { isHealthy } from '../../../model/catalog/selection.ts'
-import { FAILOVER_ROW_PREFIX, FAILOVER_TARGETS, type SystemMetadata } from '../../../model/cluster/system-metadata.ts'
+import {
+  FAILOVER_REFUSED,
+  FAILOVER_ROW_PREFIX,
+  FAILOVER_TARGETS,
+  type SystemMetadata,
+} from '../../../model/cluster/system-metadata.ts'
 import type { ServiceFailover } from '../../../model/sites/declarations.ts'
 import { type FailedOver, hasHealthy, UNLESS_HEALTHY, UNLESS_PASSING } from '../../../model/sites/failover.ts'
 import { foldTags, hasTags } from '../catalog/catalog-reads.ts'
@@ -56,6 +61,12 @@ export function servedTargets(txn: ReadTxn): readonly string[] {
 export function reachableTargets(txn: ReadTxn, { Nearest, Datacenters }: ServiceFailover): readonly string[] {
   const served = servedTargets(txn)
   return Nearest ? served : Datacenters.filter((each) => served.includes(each))
+}
+
+/** Such a target has no stored instances of the service, so only lists need to know. */
+export function lacksDeclaration(txn: ReadTxn, service: string, datacenter: string): boolean {
+  const row = txn.get('system-metadata', FAILOVER_REFUSED)
+  return row?.Value.includes(JSON.stringify(`${fold(service)} ${datacenter}`)) === true
 }
 
 export interface TargetInstances {
