@@ -192,7 +192,7 @@ const READS = {
   'Drain.List': READ,
   'Failover.List': READ,
   // It has no token, and is repeated at most ten times a second. If it were limited, a flood of reads would end failovers.
-  'Failover.Updates': { ...READ, size: 'small', rate: 'exempt', isUrgent: always },
+  'Failover.Updates': { ...READ, size: 'small', rate: 'exempt', isUrgent: always, actsForAll: true },
   'FederationState.Get': READ,
   'FederationState.List': AUTHORITATIVE_READ,
   'FederationState.ListMeshGateways': READ,
@@ -247,7 +247,7 @@ const READS = {
   'Session.Get': SHAREABLE_READ,
   'Session.List': SHAREABLE_READ,
   'Session.NodeSessions': SHAREABLE_READ,
-  'Sites.Declarations': AUTHORITATIVE_READ,
+  'Sites.Declarations': { ...AUTHORITATIVE_READ, actsForAll: true },
   'Txn.Read': { ...READ, size: 'values' },
 } satisfies Partial<Table>
 
@@ -358,7 +358,7 @@ const HANDLERS = {
   'Internal.KeyringOperation': LOCAL_READ,
   'KVReplication.List': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },
   // The secret of a declaration stands in for a token.
-  'KVReplication.Pull': { ...LEADER_READ, retry: 'repeatable', size: 'small' },
+  'KVReplication.Pull': { ...LEADER_READ, retry: 'repeatable', size: 'small', actsForAll: true },
   'KVS.Restore': { ...WRITE, changes: 'data' },
   'Operator.AutopilotGetConfiguration': { ...OPERATOR_READ, retry: 'repeatable' },
   'Operator.AutopilotState': { ...OPERATOR_READ, server: 'leader', retry: 'repeatable' },

@@ -4,7 +4,7 @@ import { test } from 'node:test'
 import type { DnsExplanation } from '../../src/model/catalog/dns-explanation.ts'
 import type { HistoryPage } from '../../src/model/catalog/history.ts'
 import type { ListedFailover } from '../../src/model/sites/failover.ts'
-import { runIn } from './agents/datacenter.ts'
+import { ROOT, runIn } from './agents/datacenter.ts'
 import { Sites } from './failover/sites.ts'
 
 const [LOCAL, SECOND, THIRD] = ['10.1.0.1', '10.2.0.1', '10.3.0.1']
@@ -176,7 +176,8 @@ test('a target that is cut off or hangs is skipped within 5 s, but not one that 
 })
 
 test('a target that lacks the declaration is not listed as reachable', () => {
-  const dc = new Sites()
+  const tokens = { initial_management: ROOT, agent: ROOT, default: ROOT, replication: ROOT }
+  const dc = new Sites({ shared: { acl: { enabled: true, enable_token_replication: true, tokens } } })
   return withWeb(dc, async () => {
     const listed = async () => JSON.parse((await dc.send('GET /v1/failovers', '', { at: dc.dc2[0]! })).slice(4))
     dc.cutOff([dc.dc3])
@@ -185,6 +186,15 @@ test('a target that lacks the declaration is not listed as reachable', () => {
     assert.deepEqual((await listed())[0].Reachable, ['dc1'])
     for (const { ip } of dc.servers) dc.network.delay(dc.dc3.ip, ip, 1)
     await dc.until('dc3 to be reachable', async () => (await listed())[0].Reachable.length === 2)
+  })
+})
+
+test('without ACLs, a datacenter that is its own primary fails over to another such one', () => {
+  const dc = new Sites({ shared: { primary_datacenter: '' } })
+  return withWeb(dc, async () => {
+    await dc.declare('web')
+    await dc.instance(LOCAL, 'critical')
+    assert.equal((await dc.health('web?passing')).text, SECOND)
   })
 })
 

@@ -8,6 +8,7 @@ import { treeHistoryMethods } from '../../core/methods/kv/history.ts'
 import { keyListPolicyMethods } from '../../core/methods/kv/kv.ts'
 import { kvPageMethods } from '../../core/methods/kv/page.ts'
 import { connectDisabledMethods } from '../../core/methods/mesh/connect-ca.ts'
+import { failoverUpdates } from '../../core/methods/sites/failover.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -20,6 +21,7 @@ export function methodTable(config: RuntimeConfig, host: Pick<Host, 'date'>): Me
     ...(config.acl.enabled
       ? tokenReadMethods({ ...config.acl, datacenter, nodeName, now: host.date })
       : aclDisabledMethods),
+    'Failover.Updates': failoverUpdates(config.acl.enabled),
     ...(config.acl.keyListPolicy && keyListPolicyMethods),
     ...(config.acl.keyListPolicy && treeHistoryMethods(true)),
     ...(config.acl.keyListPolicy && kvPageMethods(true)),

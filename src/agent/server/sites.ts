@@ -1,6 +1,7 @@
 /** Assembles what a server does for the declarations of all datacenters: failovers, and replicated keys. */
 import { type Disposables, stop } from '../../base/disposables.ts'
 import type { Registry } from '../../base/metrics/metrics.ts'
+import { lacksFeature } from '../../core/gossip/feature-support.ts'
 import type { Host } from '../../host/host.ts'
 import type { Authorize } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
@@ -20,7 +21,7 @@ interface SitesDeps {
 }
 
 interface FederatedServer extends Pick<ReplicationDeps, 'raft'> {
-  pools: Pick<Pools, 'lanServers'>
+  pools: Pick<Pools, 'lanServers' | 'wan'>
   dispatch: Dispatch
   features: Pick<SupportedFeatures, 'lacking'>
   acls: { authorize: Authorize }
@@ -42,6 +43,12 @@ export function openSites(
       caller: dispatch,
       datacenters: () => dispatch.datacenters(),
       hasOlderServer: () => features.lacking('service-failover') !== undefined,
+      isOlder(datacenter) {
+        const servers = pools.wan?.serf
+          .members()
+          .filter(({ tags, status }) => tags.dc === datacenter && status === 'alive')
+        return Boolean(servers?.length && servers.every((each) => lacksFeature(each, 'service-failover')))
+      },
       log: log.named('failover'),
     },
     registry,

@@ -8,6 +8,7 @@ import { ALL_HTTP_FLAGS } from '../http-flags.ts'
 import { counted, escapeText, showKey } from '../kv/display.ts'
 import { keyArgument, withHistory } from '../kv/history-command.ts'
 import { CONFLICT_REASONS, showLag } from '../kv/replication.ts'
+import { warnOfOtherPrimaries } from '../other-primaries.ts'
 
 /** A datacenter that is lost must not delay the list of the others for long. */
 const OTHER_DATACENTER_MS = 5000
@@ -35,7 +36,8 @@ Declaring and removing need operator:write, and declaring also read access to al
       const prefix = keyArgument(args, true)
       if (!flags.remove) {
         await consul.kvReplication.set(prefix)
-        return io.out(`Success! Replicating prefix: ${showKey(prefix)}`)
+        io.out(`Success! Replicating prefix: ${showKey(prefix)}`)
+        return warnOfOtherPrimaries(io, consul)
       }
       if (!(await consul.kvReplication.delete(prefix))) throw new Error(`Prefix ${showKey(prefix)} is not replicated`)
       io.out(`Success! No longer replicating prefix: ${showKey(prefix)}`)

@@ -5,6 +5,7 @@ import { withAgent } from '../client.ts'
 import { command, fail, type Io } from '../command.ts'
 import { boolFlag, FORMAT, formatProblem, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
+import { warnOfOtherPrimaries } from '../other-primaries.ts'
 import { printColumns, printJson } from '../terminal.ts'
 
 const NEAREST = 'nearest'
@@ -55,6 +56,7 @@ const failover = command({
       io.out(
         `Service "${Service}" fails over to ${Nearest ? 'the nearest datacenter' : declaration.Datacenters.join(', then ')}`,
       )
+      await warnOfOtherPrimaries(io, client)
       return 0
     })
   },

@@ -29,7 +29,7 @@ const TABLE: [Failure, Partial<Attempt>, ...(NextAttempt | undefined)[]][] = [
   ['unavailable', { isRepeatable: true }, NONE, NONE, NONE],
   ['unknown-method', { hasUntriedServer: true }, NONE, NONE, NONE],
   ['unknown-method', { actsForAll: true }, NONE, NONE, NONE],
-  ['unknown-method', { actsForAll: true, hasUntriedServer: true, hasTime: false }, NOW, NONE, NONE],
+  ['unknown-method', { actsForAll: true, hasUntriedServer: true, hasTime: false }, NOW, NONE, NOW],
   ['unknown-outcome', { hasUntriedServer: true }, NONE, NONE, NONE],
   ['unknown-outcome', { isRepeatable: true }, LATER, LATER, NOW],
   ['unknown-outcome', { isRepeatable: true, wasHeld: true, hasTime: false }, NONE, NONE, NOW],

@@ -60,7 +60,7 @@ const RENEWALS_MIN = 3
 
 export function nextAttempt(failure: Failure, attempt: Attempt): NextAttempt {
   const { hop, hasUntriedServer } = attempt
-  const mayAskAnother = attempt.actsForAll && hop === 'server' && hasUntriedServer
+  const mayAskAnother = attempt.actsForAll && hop !== 'leader' && hasUntriedServer
   if (failure === 'unknown-method' && mayAskAnother) return 'at-once'
   if (!isWorthRetrying(failure, attempt)) return 'none'
   if (failure === 'outdated-id') return attempt.hasTime || attempt.count <= RENEWALS_MIN ? 'at-once' : 'none'

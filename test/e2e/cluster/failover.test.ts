@@ -4,7 +4,7 @@ import { after, test } from 'node:test'
 import { run } from '../../../src/cli/canned.suite.ts'
 import type { CheckServiceNode } from '../../../src/model/catalog/health-methods.ts'
 import { queryDns } from '../../support/dns-client.ts'
-import { MANAGEMENT, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../support/secured.ts'
+import { MANAGEMENT, missing, PATIENT_GOSSIP, type SecuredAgent, secured } from '../../support/secured.ts'
 
 const all = secured()
 after(() => all.stop())
@@ -109,4 +109,37 @@ test('a local token follows a failover, and sees what its own rules allow', { ti
   await register(client, 'near', '10.2.0.1', 'passing')
   assert.equal((await returning).found, 'near@dc2')
   assert.equal(await cli(client, 'services failover -remove web'), '0 Removed the failover of "web"\n')
+
+  // Names ignore case, and ACL rules do not.
+  await primary.must('PUT', '/v1/acl/policy', { Name: 'upper', Rules: 'service_prefix "W" { policy = "write" }' })
+  const upper = await primary.must<{ SecretID: string }>('PUT', '/v1/acl/token', { Policies: [{ Name: 'upper' }] })
+  assert.match(await cli(primary, 'services failover -to=dc2 Web', upper.SecretID), /^1 .*Permission denied/)
+})
+
+test('the commands say which datacenters a declaration does not reach', { timeout: 240_000 }, async () => {
+  const first = await start('d', 'dc1', { server: true })
+  await start('e', 'dc2', { server: true, wan: [first] }, { primary_datacenter: 'dc2' })
+  await all.until('dc2', async () => /each their own primary/.test(await cli(first, 'status')))
+  for (const line of ['services failover -to=dc2 web', 'kv replicate config/'])
+    assert.match(await cli(first, line), /^0 .*Warning: this does not reach dc2, whose primary datacenter is not dc1/s)
+})
+
+test('a server of Consul stops only the failovers of its own datacenter, whose status says so', {
+  skip: missing('1.16.4'),
+  timeout: 240_000,
+}, async () => {
+  const primary = await start('f', 'dc1', { server: true })
+  const secondary = await start('g', 'dc2', { server: true, wan: [primary] })
+  await all.until('both register', async () => {
+    await register(secondary, 'far', '10.2.0.1', 'passing')
+    return (await cli(primary, 'services failover -to=dc1,dc2 web')).startsWith('0 ')
+  })
+  await all.until('the failover', async () => (await passing(primary, MANAGEMENT)).found === 'far@dc2')
+  await start('old', 'dc2', { kind: '1.16.4', server: true, expect: 0, lan: [secondary] })
+  await all.until('the status', async () =>
+    /^2 .*the failover of web has no target, because the server old lacks the feature/s.test(
+      await cli(secondary, 'status'),
+    ),
+  )
+  assert.equal((await passing(primary, MANAGEMENT)).found, 'far@dc2')
 })

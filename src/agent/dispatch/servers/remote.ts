@@ -133,6 +133,8 @@ function blame<M extends Method>(
     deps.router.monitor.onCallFailed(server, error)
     deps.onFailure?.(server, error)
   }
+  // Later calls begin with another server, since this one logs each.
+  if (failure === 'unknown-method') deps.router.failed(server)
   if (hasBroken) avoidedUntil.set(server.address, deps.host.now() + SILENCE_MS)
   // After a long wait, the earlier failures of the other servers say nothing about them.
   if (tookMs > SILENCE_MS_MAX) attemptsLeft.clear()

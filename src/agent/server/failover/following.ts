@@ -41,6 +41,8 @@ export interface FollowingDeps extends WriterDeps {
   datacenters(): readonly string[]
   /** Whether a server of this datacenter lacks the feature. As leader, it would never withdraw a target. */
   hasOlderServer(): boolean
+  /** Whether another datacenter has only servers without it, which would log each call. */
+  isOlder(datacenter: string): boolean
   log: Log
 }
 
@@ -126,12 +128,12 @@ export class Following {
   }
 
   #wantedTargets(): string[] {
-    const { host, store, datacenter, datacenters, hasOlderServer } = this.#deps
+    const { host, store, datacenter, datacenters, hasOlderServer, isOlder } = this.#deps
     const declared = hasOlderServer() ? [] : store.read((txn) => declarations(txn, 'failover'))
     const inherited = host.now() < this.#inherited.until ? this.#inherited.datacenters : []
     const nearest = declared.some(({ Nearest }) => Nearest) ? [...datacenters(), ...inherited] : []
     const named = declared.flatMap(({ Datacenters }) => Datacenters).sort()
-    return [...new Set([...nearest, ...named])].filter((each) => each !== datacenter)
+    return [...new Set([...nearest, ...named])].filter((each) => each !== datacenter && !isOlder(each))
   }
 
   #perform(effect: TargetsEffect): void {

@@ -58,6 +58,7 @@ const ARGUMENTS = [...SERVICES, ...GATEWAYS].map((name, n) => ({
   Datacenter: 'dc1',
   Node: NODES[n % NODES.length],
   ServiceName: name,
+  Services: [],
   Name: name,
   Gateway: name,
   Key: ['', 'a', 'a/'][n % 3],

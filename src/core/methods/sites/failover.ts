@@ -4,17 +4,25 @@ import { FAILOVERS_MAX } from '../../../base/limits/table.ts'
 import { secretsEqual } from '../../../base/logging/secrets.ts'
 import { SliceCounter } from '../../../base/slices.ts'
 import { failoverError, type ListedFailover, type ServiceUpdate } from '../../../model/sites/failover.ts'
-import { fold } from '../../store/engine/tables.ts'
+import type { Authorizer } from '../../acl/authorizer.ts'
+import type { ReadTxn } from '../../store/engine/rows.ts'
+import { fold, serviceNamePrefix } from '../../store/engine/tables.ts'
 import { declarations, declareCommand, findDeclaration, removeCommand } from '../../store/sites/declarations.ts'
 import { failedOverNames, lacksDeclaration, reachableTargets } from '../../store/sites/failover.ts'
 import { exportedInstances, exportedText } from '../../store/sites/failover-exports.ts'
 import { systemMetadataIndex } from '../../store/system-metadata.ts'
 import { refused, requirePermission } from '../errors.ts'
-import { type MethodTable, sliced } from '../table.ts'
+import { type MethodTable, type Read, sliced } from '../table.ts'
 import { grantFor } from './declarations.ts'
 
 /** A reply takes no further service beyond this size, so that it crosses a slow WAN before the target is skipped. */
 const REPLY_CHARS_MAX = 512 << 10
+
+/** Names ignore case, and ACL rules do not. The spelling of a registered instance counts before the declared one. */
+function requireOwner(txn: ReadTxn, authorizer: Authorizer, declared: string): void {
+  const [instance] = txn.by('services-by-name', serviceNamePrefix(declared))
+  requirePermission(authorizer, 'service', 'write', instance?.Service.Service ?? declared)
+}
 
 export const failoverMethods = {
   'Failover.Set': {
@@ -26,9 +34,8 @@ export const failoverMethods = {
       const problem = failoverError(args)
       if (problem !== undefined) throw refused(problem)
       const existing = findDeclaration(txn, 'failover', Service)
-      // Names ignore case, and ACL rules do not.
-      if (existing !== undefined) requirePermission(authorizer, 'service', 'write', existing.Service)
-      else if (declarations(txn, 'failover').length >= FAILOVERS_MAX)
+      requireOwner(txn, authorizer, existing?.Service ?? Service)
+      if (existing === undefined && declarations(txn, 'failover').length >= FAILOVERS_MAX)
         throw refused(`Too many failovers: at most ${FAILOVERS_MAX} services can have one`)
       const Datacenters = args.Datacenters.map(fold)
       // A datacenter that is lost and has been reaped must not keep its declarations from being changed.
@@ -52,7 +59,7 @@ export const failoverMethods = {
       requirePermission(authorizer, 'service', 'write', Service)
       const existing = findDeclaration(txn, 'failover', Service)
       if (existing === undefined) return { response: { Found: false } }
-      requirePermission(authorizer, 'service', 'write', existing.Service)
+      requireOwner(txn, authorizer, existing.Service)
       return { command: removeCommand(env.datacenter, 'failover', Service) }
     },
     reply: () => ({ Found: true }),
@@ -76,7 +83,12 @@ export const failoverMethods = {
     return { Index, Failovers }
   }),
 
-  'Failover.Updates': {
+  'Failover.Updates': failoverUpdates(true),
+} satisfies Partial<MethodTable>
+
+/** @param needsSecret false without ACLs: anyone may read the catalog, and each datacenter may be its own primary */
+export function failoverUpdates(needsSecret: boolean): Read<'Failover.Updates'> {
+  return {
     skipToken: true,
     ...sliced<'Failover.Updates'>(function* (txn, { Services }) {
       if (Services.length > FAILOVERS_MAX) throw refused(`More than ${FAILOVERS_MAX} services`)
@@ -90,7 +102,7 @@ export const failoverMethods = {
       let chars = 0
       for (const { Service, Secret, Version, Index: since } of Services) {
         if (slice.full(4)) yield
-        if (!secretsEqual(findDeclaration(txn, 'failover', Service)?.Secret ?? '', Secret)) {
+        if (needsSecret && !secretsEqual(findDeclaration(txn, 'failover', Service)?.Secret ?? '', Secret)) {
           found.Refused.push(Service)
           continue
         }
@@ -111,5 +123,5 @@ export const failoverMethods = {
       }
       return found
     }),
-  },
-} satisfies Partial<MethodTable>
+  }
+}

@@ -33,6 +33,7 @@ import { readSelf } from '../gather.ts'
 import { type Peer, type PeerState, pairPeers, peersOf } from '../peers.ts'
 import { readCopies, severityOfCopies } from './copies.ts'
 import { type NextExpiry, readNextExpiry } from './expiry.ts'
+import { readIdleFailovers } from './failovers.ts'
 import { readFaults, type ServerFault } from './faults.ts'
 import { type FederationStatus, federationStatus, readFederation } from './federation.ts'
 import { type Failing, isTimeout, Reads, readFailing } from './read.ts'
@@ -204,7 +205,15 @@ async function readOfFederation(consul: Consul, reads: Reads, isLocal: boolean) 
   const self = isLocal ? await readSelf(consul, { timeoutMs: LEADERLESS_READ_MS }).catch(() => undefined) : undefined
   const own = self?.Config
   const report = await readFederation(consul, reads, { isLocal, own }, { timeoutMs: FEDERATION_READ_MS })
-  return report && { status: federationStatus(report, own), isStale: assessFederation(report).some(stopsReplication) }
+  if (report === undefined) return undefined
+  const status = federationStatus(report, own)
+  if (status?.Status === 'passing') {
+    const options = { timeoutMs: READ_MS }
+    const members = isLocal ? () => consul.agent.members(options).catch(() => []) : undefined
+    const idle = await readIdleFailovers(consul, report, members, options)
+    if (idle !== undefined) Object.assign(status, { Status: 'warning', Problems: [idle, ...status.Problems] })
+  }
+  return { status, isStale: assessFederation(report).some(stopsReplication) }
 }
 
 function identityOf(servers: readonly AgentMember[]): Pick<Status, 'ClusterID' | 'DataID'> {
