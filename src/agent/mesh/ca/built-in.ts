@@ -116,7 +116,8 @@ export function builtInProvider(deps: BuiltInDeps, configuration: CaConfiguratio
       // The primary makes it a CA by itself, and Vault 1.21.2 refuses a CSR that asks to be one.
       const request = { names, authority: false, keyType, keyBits }
       // Consul's has no subject. Its leaf certificates then have no issuer, which RFC 5280 forbids and Java rejects.
-      const csr = await signer.run('request', { ...request, commonName: commonName('consul', clusterId, false) })
+      const name = commonName('consul', clusterId, false, Math.floor(host.date()).toString(36))
+      const csr = await signer.run('request', { ...request, commonName: name })
       const certificate = await sign(csr.request)
       // Save key and certificate together: storing the key before its CSR is signed could leave nothing to sign with.
       await save({ PrivateKey: csr.privateKey, IntermediateCert: certificate, RootCert: rootCertificate })

@@ -6,10 +6,10 @@
 import type { Log } from '../../../base/logging/log.ts'
 import { messageOf } from '../../../base/message-of.ts'
 import type { Millis } from '../../../base/text/units.ts'
-import { apiGatewayWrites } from '../../../core/leader/api-gateways.ts'
 import { CONFIG_INDEX_KEY } from '../../../core/store/mesh/config-entry.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
+import { lazyModule } from '../../../host/process/descriptors.ts'
 import type { Command, Result } from '../../../model/command.ts'
 import type { ConfigEntryRequest } from '../../../model/config-entries/config-entry.ts'
 import { ConsulError, isShuttingDown } from '../../../model/errors.ts'
@@ -21,6 +21,9 @@ import type { Duty } from './leadership.ts'
 /** Writes in flight at a time; few enough not to delay other writes. */
 const BATCH = 32
 const RETRY_MS: Millis = 1_000
+/** The controller is loaded once there is an entry of one of these. */
+const KINDS = ['api-gateway', 'bound-api-gateway', 'http-route', 'tcp-route']
+const loadController = lazyModule(() => import('../../../core/leader/api-gateways.ts'))
 
 export interface ApiGatewayDeps {
   config: { datacenter: string; connect: { enabled: boolean } }
@@ -74,6 +77,8 @@ export function apiGatewayDuty({ config, host, store, propose, olderServer, log 
   }
 
   async function reconcile(): Promise<void> {
+    if (!store.read((txn) => KINDS.some((kind) => txn.counts().has(`entries of ${kind}`)))) return
+    const { apiGatewayWrites } = await loadController()
     const plan = apiGatewayWrites((query) => store.read(query), timeOf(host.date()))
     let step = plan.next()
     for (; step.done !== true; step = plan.next()) {

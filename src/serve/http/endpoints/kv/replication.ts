@@ -11,7 +11,12 @@ import { refuseMisplaced } from './misplaced.ts'
 export async function listReplications(exchange: RpcExchange): Promise<HttpResponse> {
   const { Datacenter, Token } = readOptions(exchange)
   const reply = await exchange.call('KVReplication.List', { Datacenter, Token })
-  return listWithMeta(exchange, reply, reply.Replications, (each, depth) => atDepth(JSON.stringify(each), depth))
+  const response = listWithMeta(exchange, reply, reply.Replications, (each, depth) =>
+    atDepth(JSON.stringify(each), depth),
+  )
+  // The state is in the leader's memory, so the query cannot block, and a client that got an index would spin.
+  response.headers.splice(response.headers.indexOf('X-Consul-Index'), 2)
+  return response
 }
 
 export async function changeReplication(exchange: RpcExchange): Promise<HttpResponse> {
