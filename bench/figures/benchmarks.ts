@@ -64,6 +64,7 @@ export const BENCHMARKS: Record<string, Benchmark> = {
   'kv-history': { command: 'npm run bench -- kv-history' },
   'kv-paging': { command: 'npm run bench -- kv-paging' },
   'kv-expiry': { command: 'npm run bench -- kv-expiry' },
+  sites: { command: 'npm run bench -- sites' },
 }
 
 type Entry = [name: string, value: number | undefined]

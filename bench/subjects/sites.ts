@@ -92,15 +92,15 @@ async function lag(primary: Consul, local: Consul): Promise<void> {
   showTimes('a write in the primary, for a watch in the secondary', times)
 }
 
-/** Asks for something that costs nothing, again and again. @returns the longest wait */
-async function longestPause(server: StartedAgent, until: Promise<unknown>): Promise<number> {
+/** Repeats a cheap request. @returns the longest wait */
+async function longestWait(url: string, method: string, until: Promise<unknown>): Promise<number> {
   let isDone = false
   const stop = () => (isDone = true)
   until.then(stop, stop)
   let longest = 0
   for (; !isDone; await sleep(5)) {
     const startedAt = performance.now()
-    await (await fetch(`${server.http}/v1/status/leader`)).arrayBuffer()
+    await (await fetch(url, { method })).arrayBuffer()
     longest = Math.max(longest, performance.now() - startedAt)
   }
   return longest
@@ -119,9 +119,14 @@ async function firstCopy(primary: Consul, local: Consul, servers: StartedAgent[]
     await sleep(100)
     return (await local.kvReplication.list()).value[0]?.State === 'current'
   })
-  const pauses = await Promise.all(servers.map((server) => longestPause(server, copied)))
+  const longest = async (method: string, path: string) => {
+    const waits = await Promise.all(servers.map(({ http }) => longestWait(`${http}/v1/${path}`, method, copied)))
+    return `${waits.map((ms) => ms.toFixed(0)).join(' and ')} ms`
+  }
+  const [pauses, writes] = await Promise.all([longest('GET', 'status/leader'), longest('PUT', 'kv/other')])
   show(`the first copy of ${KEYS} keys of 100 bytes`, `${((await copied) / 1000).toFixed(1)} s`)
-  show('the longest pause meanwhile: primary, secondary', `${pauses.map((ms) => ms.toFixed(0)).join(', ')} ms`)
+  show('the longest pause meanwhile: primary, secondary', pauses)
+  show('the slowest write meanwhile: primary, secondary', writes)
 }
 
 async function showIdle(what: string, servers: StartedAgent[]): Promise<void> {
@@ -129,7 +134,7 @@ async function showIdle(what: string, servers: StartedAgent[]): Promise<void> {
   const before = servers.map(({ pid }) => cpuMs(pid))
   await sleep(IDLE_MS)
   const rates = servers.map(({ pid }, n) => ((1000 * (cpuMs(pid) - before[n]!)) / IDLE_MS).toFixed(1))
-  show(`idle CPU time ${what}: primary, secondary`, `${rates.join(', ')} ms/s`)
+  show(`idle CPU time ${what}: primary, secondary`, `${rates.join(' and ')} ms/s`)
 }
 
 export async function benchSites(command: string): Promise<void> {
@@ -137,7 +142,7 @@ export async function benchSites(command: string): Promise<void> {
   const folder = mkdtempSync(join(CACHE, 'bench-'))
   cleanup.defer(() => rmSync(folder, { recursive: true, force: true }))
   async function start(name: string, datacenter: string, ...args: string[]): Promise<StartedAgent> {
-    const place = [`-node=${name}`, `-datacenter=${datacenter}`, `-data-dir=${join(folder, name)}`]
+    const place = [`-node=bench-${name}`, `-datacenter=${datacenter}`, `-data-dir=${join(folder, name)}`]
     const agent = await startAgent('proconsul', command, [...place, '-hcl=primary_datacenter = "dc1"', ...args])
     return cleanup.adopt(agent, () => agent.stop())
   }

@@ -20,6 +20,7 @@ const workers = (label: string): Source => [
   new RegExp(`${label}: (\\d+) workers, (\\S+) requests/s, (\\S+ µs) .*main thread (\\d+ %)`),
 ]
 const expiry = (label: string): Source => ['kv-expiry', new RegExp(`${label}.*? (\\S+ ms)`)]
+const sites = (label: string): Source => ['sites', new RegExp(`^${label} {2,}(.+)`, 'm')]
 
 export const COMPONENT_FIGURES: Record<string, Source> = {
   'scale-put': scaleStep('put .* (\\S+ s), '),
@@ -65,4 +66,15 @@ export const COMPONENT_FIGURES: Record<string, Source> = {
   'expiry-read': expiry('slowest read'),
   'expiry-write': expiry('slowest write'),
   'expiry-all': expiry('until the last key is gone'),
+
+  'sites-failover': sites('failover, for a watch'),
+  'sites-failover-dns': sites('failover, in DNS'),
+  'sites-return': sites('return, for a watch'),
+  'sites-return-dns': sites('return, in DNS'),
+  'sites-lag': sites('a write in the primary.*secondary'),
+  'sites-copy': sites('the first copy .*bytes'),
+  'sites-pause': sites('the longest pause .*secondary'),
+  'sites-write': sites('the slowest write .*secondary'),
+  'sites-idle-before': sites('idle CPU time without .*secondary'),
+  'sites-idle': sites('idle CPU time with them.*secondary'),
 }

@@ -171,6 +171,7 @@ suite('every command', () => {
       '    import       Write the keys of a JSON export',
       '    purge        Remove the earlier versions of keys',
       '    put          Write a key',
+      '    replicate    Copy a prefix to all datacenters',
       '    restore      Put keys back as they were',
       '    retention    Show or set how much history is kept',
       '',

@@ -408,9 +408,9 @@ suite('errors', () => {
     assert.equal((await api.request('POST', '/v1/kv/other')).status, 405)
   })
 
-  test('blocking a key also blocks its history, feed and retention', async () => {
+  test('blocking a key also blocks its history, feed, retention and replication', async () => {
     const paths = ROUTES.filter(({ pattern }) => /^\/v1\/kv-.*\/$/.test(pattern))
-    assert.equal(paths.length, 4)
+    assert.equal(paths.length, 5)
     const isBlocked = async (prefix: string, method: string, url: string) => {
       const api = makeTestHttpApi({ blockEndpoints: [prefix] })
       return (await api.request(method, `${url}?at=0&versions=2`)).status === 403
