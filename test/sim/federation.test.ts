@@ -255,6 +255,11 @@ const SCENARIOS = {
       const finding = 'w1 finds no instances in other datacenters for a prepared query, because the token is local.'
       await sites.expect('passing', [`query-failover: ${finding}`])
 
+      await sites.json('PUT /v1/acl/policy', { Name: 'services', Rules: SERVICES })
+      await sites.json('PUT /v1/acl/token/00000000-0000-0000-0000-000000000002', { Policies: [{ Name: 'services' }] })
+      await sites.sleep(1_000)
+      assert.deepEqual(await execute('web', local), [0, true])
+
       await sites.json('PUT /v1/acl/policy', { Name: 'all', Rules: `node_prefix "" { policy = "read" } ${SERVICES}` })
       await sites.json('PUT /v1/acl/token/00000000-0000-0000-0000-000000000002', { Policies: [{ Name: 'all' }] })
       await sites.sleep(1_000)

@@ -8,6 +8,7 @@ import { mapRequests } from '../../base/requests.ts'
 import { errorOfResponse } from '../../cli/response-error.ts'
 import type { AgentSelf } from '../../cli/throttle.ts'
 import { lacksFeature, type TaggedMember, unsupportedMessage } from '../../core/gossip/feature-support.ts'
+import { PRIMARY_TAG } from '../../model/features.ts'
 import { isReadOnlyCopy } from '../../model/sites/kv-replication.ts'
 import { storedDefinition } from './core/definitions.ts'
 import {
@@ -76,11 +77,15 @@ function isUnavailable(error: unknown): boolean {
 
 const lacksMethod = (error: unknown) => errorOfResponse(error)?.kind === 'unknown-method'
 
-/** With ACLs, the servers tell any caller. A client agent's own setting may be missing. */
+/** With ACLs, the servers tell any caller. A client agent's own setting may be missing, but its servers announce theirs. */
 export async function otherPrimary({ lenient, hasAcls, settings, datacenter }: Agent): Promise<string | undefined> {
   if (hasAcls) return (await lenient.acl.replication()).SourceDatacenter || undefined
-  const { PrimaryDatacenter, Datacenter } = settings.Config ?? {}
-  return PrimaryDatacenter && PrimaryDatacenter !== (datacenter || Datacenter) ? String(PrimaryDatacenter) : undefined
+  const { PrimaryDatacenter, Datacenter, Server } = settings.Config ?? {}
+  let named = PrimaryDatacenter
+  // The list of members may be long, so only a federation reads it.
+  if (!Server && named === Datacenter && (await lenient.catalog.datacenters()).length > 1)
+    named = (await lenient.agent.members()).find(({ Tags }) => Tags[PRIMARY_TAG])?.Tags[PRIMARY_TAG] ?? named
+  return named && named !== (datacenter || Datacenter) ? String(named) : undefined
 }
 
 async function listFailovers({ failover }: Consul, service?: string): Promise<Definition[]> {

@@ -89,6 +89,9 @@ test('a local token follows a failover, and sees what its own rules allow', { ti
   for (const { found } of [switched!, ...others]) assert.equal(found, 'far@dc1')
   assert.equal(switched!.instances[0]!.Checks[0]!.Output, '')
   assert.equal((await passing(client, stranger)).found, '')
+  // Nor does its stream say that the service has a failover, which would make the agent ask a server.
+  const streamed = await client.request('GET', '/v1/health/service/web?passing&index=1', undefined, stranger)
+  assert.equal(streamed.headers['x-consul-query-backend'], 'streaming')
   assert.doesNotMatch((await client.request('GET', '/v1/failovers')).body, /Secret/)
 
   const target = '0a010001.addr.dc1.consul'
