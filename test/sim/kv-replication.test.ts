@@ -280,6 +280,10 @@ test('what a restore of the primary replaces is set aside, and a restore of the 
     await sites.holds(dc2, { ...old, 'config/d': '3' })
     const [entry, ...others] = (await sites.reaches(dc2, 'current')).SetAside
     assert.deepEqual([entry?.Count, entry?.Keys, entry?.Server, others], [2, ['config/a', 'config/c'], dc2.name, []])
+    await sites.must(dc1, `DELETE /v1/kv-replication/${PREFIX}`)
+    await sites.sleep(2000)
+    await sites.declare()
+    assert.deepEqual((await sites.reaches(dc2, 'current')).SetAside, [entry], 'it outlasts the declaration')
     assert.deepEqual(await setAsideKeys(sites, dc2, entry!.File), recent)
   }))
 

@@ -16,6 +16,7 @@ import {
   type CopyRecord,
   copyRecord,
   declaredAt,
+  lastRecord,
   recordCommand,
   recordedPrefixes,
   type StoredRecord,
@@ -159,7 +160,10 @@ export class Copier {
   async #prepare(): Promise<void> {
     const record = this.#record()
     // Without a record, the datacenter in which the prefix was declared would count as a source after a promotion.
-    if (record === undefined) return this.#store(newRecord(this.declaredAt))
+    if (record === undefined) {
+      const { SetAside = [] } = this.#deps.raft.store.read((txn) => lastRecord(txn, this.#prefix)) ?? {}
+      return this.#store({ ...newRecord(this.declaredAt), SetAside })
+    }
     if (record.Stage === 'waiting') return
     const { datacenter } = this.#deps.config
     const commands = await this.#onSnapshot((rows) => this.#inSlices(releaseCommands(rows, this.#prefix, datacenter)))
@@ -284,7 +288,7 @@ export class Copier {
   async #setAside({ count, listed }: OwnKeys): Promise<KVSetAside> {
     const { config, host, raft, log } = this.#deps
     const prefix = this.#prefix
-    const records = raft.store.read((txn) => recordedPrefixes(txn).map((each) => copyRecord(txn, each)))
+    const records = raft.store.read((txn) => recordedPrefixes(txn).map((each) => lastRecord(txn, each)))
     const files = records.flatMap((record) => recentSetAside(record, host.date())).map(({ File }) => File)
     const File = await raft.copies.beforeKeyReplication(this.#changedAt, files).catch((error: unknown) => {
       throw refused(`cannot set aside the keys that the primary datacenter no longer has: ${messageOf(error)}`)

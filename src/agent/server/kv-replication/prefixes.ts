@@ -4,7 +4,13 @@ import { ignoreError } from '../../../base/ignore-error.ts'
 import { secretsEqual } from '../../../base/logging/secrets.ts'
 import type { Authorizer } from '../../../core/acl/authorizer.ts'
 import { lagOf, recentSetAside, stateOfCopy, visibleTo } from '../../../core/kv-replication/status.ts'
-import { copyRecord, declaredAt, recordCommand, recordedPrefixes } from '../../../core/store/sites/copies.ts'
+import {
+  copyRecord,
+  declaredAt,
+  lastRecord,
+  recordCommand,
+  recordedPrefixes,
+} from '../../../core/store/sites/copies.ts'
 import { declarations, findDeclaration } from '../../../core/store/sites/declarations.ts'
 import { ConsulError, refused } from '../../../model/errors.ts'
 import type { CancelSignal } from '../../../model/rpc.ts'
@@ -28,7 +34,7 @@ export class Prefixes {
 
   /** Call it when the declarations may have changed. @param tenure undefined unless this server leads */
   update(tenure: Tenure | undefined): void {
-    const { config, raft } = this.#deps
+    const { config, host, raft } = this.#deps
     const declaredAtOf = (prefix: string) => raft.store.read((txn) => declaredAt(txn, prefix))
     for (const [prefix, each] of this.#running) {
       if (tenure === this.#tenure && declaredAtOf(prefix) === each.declaredAt) continue
@@ -51,7 +57,10 @@ export class Prefixes {
       )
     }
     for (const prefix of raft.store.read(recordedPrefixes)) {
-      if (declaredAtOf(prefix) === undefined && !this.#removing.has(prefix)) this.#removeRecord(prefix)
+      if (declaredAtOf(prefix) !== undefined || this.#removing.has(prefix)) continue
+      // A second restore may bring the declaration back, and what the first has replaced must then still be listed.
+      const record = raft.store.read((txn) => lastRecord(txn, prefix))
+      if (recentSetAside(record, host.date()).length === 0) this.#removeRecord(prefix)
     }
   }
 

@@ -33,9 +33,14 @@ export const declaredAt = (txn: ReadTxn, prefix: string): Index | undefined =>
 
 export type StoredRecord = CopyRecord & { ModifyIndex: Index }
 
-export function copyRecord(txn: ReadTxn, prefix: string): StoredRecord | undefined {
+/** Also that of an earlier declaration, of which only `SetAside` still counts. */
+export function lastRecord(txn: ReadTxn, prefix: string): StoredRecord | undefined {
   const row = rowAt(txn, COPY_PREFIX + prefix)
-  const record = row && { ...(JSON.parse(row.Value) as CopyRecord), ModifyIndex: row.ModifyIndex }
+  return row && { ...(JSON.parse(row.Value) as CopyRecord), ModifyIndex: row.ModifyIndex }
+}
+
+export function copyRecord(txn: ReadTxn, prefix: string): StoredRecord | undefined {
+  const record = lastRecord(txn, prefix)
   return record?.DeclaredAt === declaredAt(txn, prefix) ? record : undefined
 }
 
