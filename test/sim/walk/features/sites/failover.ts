@@ -186,7 +186,9 @@ export class FailoverJudge {
     const answer = query.startsWith('/')
       ? await reader.get<Row>(query).then((rows) => rows && textOf(rows))
       : (await reader.ask(query, () => resolve(reader, query)))?.sort().join()
-    if (answer !== undefined) this.#judge(reader, lookup, query, answer, askedAt)
+    // Without a running server, a client agent's DNS has the last answer that it was asked for, however old.
+    const isLastKnown = !query.startsWith('/') && reader.site.processes.size === 0
+    if (answer !== undefined && !isLastKnown) this.#judge(reader, lookup, query, answer, askedAt)
   }
 
   #judge(reader: Reader, lookup: Lookup, what: string, answer: string, since: Instant): void {
