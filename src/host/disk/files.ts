@@ -5,7 +5,7 @@ import { appendFile, type FileHandle, open, readdir, readFile } from 'node:fs/pr
 import { dirname, join, resolve } from 'node:path'
 import { assert } from '../../base/assert.ts'
 import { ignoreError } from '../../base/ignore-error.ts'
-import { rename, rm, syncFolder, unlink } from '../process/platform/files.ts'
+import { changeFolder, rename, rm, syncFolder, unlink } from '../process/platform/files.ts'
 import { diskError, hasCode } from './error.ts'
 import { makeFolders } from './folders.ts'
 
@@ -93,10 +93,11 @@ export function openFiles(root: string): Files {
         const path = pathOf(name)
         try {
           // A removal that is repeated after a failed fsync finds no file, and must sync all the same.
-          await unlink(path).catch((error: unknown) => {
-            if (!hasCode(error, 'ENOENT')) throw error
-          })
-          await syncFolder(dirname(path))
+          await changeFolder(dirname(path), () =>
+            unlink(path).catch((error: unknown) => {
+              if (!hasCode(error, 'ENOENT')) throw error
+            }),
+          )
         } catch (error) {
           if (!hasCode(error, 'ENOENT')) throw diskError(`file "${path}"`, error)
         }
@@ -137,7 +138,11 @@ async function inFolder(path: string, write: () => Promise<void>): Promise<void>
  * Writes a temporary file, fsyncs it and renames it into place. On failure the old file is unchanged and the temporary
  * file is removed.
  */
-export async function writeFileDurably(path: string, bytes: Uint8Array): Promise<void> {
+export function writeFileDurably(path: string, bytes: Uint8Array): Promise<void> {
+  return changeFolder(dirname(path), () => replaceFile(path, bytes))
+}
+
+async function replaceFile(path: string, bytes: Uint8Array): Promise<void> {
   const unfinished = path + UNFINISHED
   try {
     await withFile(unfinished, async (file) => {
@@ -151,7 +156,6 @@ export async function writeFileDurably(path: string, bytes: Uint8Array): Promise
     )
     throw error
   }
-  await syncFolder(dirname(path))
 }
 
 /** Creates a directory and its missing parents, and syncs each new directory entry. */

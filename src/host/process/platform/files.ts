@@ -39,18 +39,24 @@ export const rm = (path: string, options: RmOptions) => retryWhileInUse(() => rm
 export const unlink = (path: string) => retryWhileInUse(() => unlinkOnce(path))
 
 /** Fsyncs a directory, making its added and removed entries durable. */
-export async function syncFolder(path: string): Promise<void> {
-  if (!isWindows) return syncFile(path, constants.O_RDONLY)
-  // Windows flushes only handles with write access.
-  await syncFile(path, constants.O_RDWR).catch(ignoreError('not every file system grants write access to a directory'))
-}
+export const syncFolder = (path: string): Promise<void> => changeFolder(path, async () => {})
 
-async function syncFile(path: string, flags: number): Promise<void> {
-  const file = await open(path, flags)
+/**
+ * Runs `change`, and then fsyncs the directory. Each call on the thread pool adds a round trip to a request, so the
+ * directory is opened during the change, and closed without waiting.
+ */
+export async function changeFolder(path: string, change: () => Promise<void>): Promise<void> {
+  // Windows flushes only handles with write access.
+  const opening = open(path, isWindows ? constants.O_RDWR : constants.O_RDONLY)
+  opening.catch(ignoreError('it is awaited below, unless the change fails'))
   try {
-    await file.sync()
+    await change()
+    const synced = opening.then((folder) => folder.sync())
+    await (isWindows ? synced.catch(ignoreError('not every file system grants write access to a directory')) : synced)
   } finally {
-    await file.close()
+    const closed = opening.then((folder) => folder.close()).catch(ignoreError('nothing was written through it'))
+    // An open handle would keep Windows from renaming a folder above it.
+    if (isWindows) await closed
   }
 }
 
