@@ -140,6 +140,8 @@ export interface Self {
   deregisterCheck(id: string, origin?: Origin): Promise<void>
   /** Sets the status of a TTL check. Throws `ConsulError`. @param token of the request, which has been authorized */
   updateCheck(id: string, status: string, output: string, token?: string): Promise<void>
+  /** Reports that an update of a TTL check waits for the lookup of its token, so that the check does not expire meanwhile. */
+  onUpdateDelayed(id: string): void
   /** Resolves to true when local services or checks may have changed, or false on timeout or abort. */
   nextChange(timeoutMs: Millis, signal: AbortSignal): Promise<boolean>
   /**

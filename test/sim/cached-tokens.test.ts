@@ -1,7 +1,7 @@
 /** A client agent's cached tokens while its servers are silent. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { inDatacenter } from './agents/datacenter.ts'
+import { type Datacenter, inDatacenter } from './agents/datacenter.ts'
 
 test('heartbeats wait at most 2 s for the refresh of their token, and most not at all', () =>
   inDatacenter(1, async (dc) => {
@@ -17,4 +17,38 @@ test('heartbeats wait at most 2 s for the refresh of their token, and most not a
     }
     const slow = waits.filter((ms) => ms > 100)
     assert.ok(slow.length > 0 && slow.length <= 3 && slow.every((ms) => ms < 2100), `${slow}`)
+  }))
+
+/** Registers a TTL check, and returns a function that tells whether it has expired. */
+async function startTtl(dc: Datacenter, TTL: string): Promise<() => Promise<boolean>> {
+  await dc.sleep(5000)
+  assert.equal(await dc.send('PUT /v1/agent/check/register', { Name: 'c', TTL, Status: 'passing' }), '200')
+  return async () => (await dc.send('GET /v1/agent/checks')).includes('TTL expired')
+}
+
+test('a heartbeat that arrives just in time, as those of Vault do, counts although its token must be looked up', () =>
+  inDatacenter(1, async (dc) => {
+    const hasExpired = await startTtl(dc, '5s')
+    const { SecretID: token } = await dc.json<{ SecretID: string }>('PUT /v1/acl/token', {
+      Policies: [{ Name: 'global-management' }],
+    })
+    assert.equal(await dc.send('PUT /v1/agent/check/pass/c'), '200')
+    dc.network.delay(dc.servers[0]!.ip, dc.client.ip, 1000)
+    await dc.sleep(4800)
+    const heartbeat = dc.send('PUT /v1/agent/check/pass/c', '', { token })
+    await dc.sleep(500)
+    assert.equal(await hasExpired(), false)
+    assert.equal(await heartbeat, '200')
+  }))
+
+test('heartbeats with unknown tokens delay the expiry of a check by at most 3 s', () =>
+  inDatacenter(1, async (dc) => {
+    const hasExpired = await startTtl(dc, '5s')
+    const start = dc.world.now
+    for (let n = 0; dc.world.now < start + 8000; n++) {
+      const token = `00000000-0000-4000-8000-${String(n).padStart(12, '1')}`
+      assert.match(await dc.send('PUT /v1/agent/check/pass/c', '', { token }), /^403/)
+      await dc.sleep(100)
+    }
+    assert.equal(await hasExpired(), true)
   }))

@@ -50,6 +50,7 @@ export interface RunningLocal {
     | 'registerCheck'
     | 'deregisterCheck'
     | 'updateCheck'
+    | 'onUpdateDelayed'
     | 'sidecarPorts'
     | 'maintain'
     | 'nextChange'
@@ -179,6 +180,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
         onHeartbeat(id, token)
         return driver.submit({ kind: 'update-check', id, status, output, date: host.date() })
       },
+      onUpdateDelayed: (id) => driver.driven.send({ kind: 'update-delayed', id }),
       nextChange: (timeoutMs, signal) => driver.nextChange(timeoutMs, signal),
     },
     own: core.own,

@@ -130,6 +130,14 @@ export class Checks {
     if (fullTtlMs !== undefined) this.#expiries.set(now, id, Math.min(fullTtlMs, TTL_GRACE_MS))
   }
 
+  /**
+   * An update has arrived, and waits for the lookup of its token. Vault sends its updates 0.1 to 0.4 s before the TTL
+   * ends, so any slow server would otherwise fail its check. Anyone can cause a lookup, so the TTL is extended only once.
+   */
+  awaitLookup(now: Instant, id: string): void {
+    this.#expiries.extend(now, id, Math.min(this.ttlOf(id) ?? 0, TTL_GRACE_MS))
+  }
+
   /** Call when a restart in place keeps updates from arriving. */
   pauseTtls(now: Instant): void {
     this.#expiries.pause(now)

@@ -197,6 +197,8 @@ export type LocalInput =
   | { kind: 'stop' }
   /** A restart in place has begun, and the agent takes no further request. */
   | { kind: 'drain' }
+  /** An update of this TTL check waits for the lookup of its token. */
+  | { kind: 'update-delayed'; id: string }
   /** A new leader or server has appeared. */
   | { kind: 'leader-changed' }
   /** The cluster may have taken this node for gone, or for another. */

@@ -7,13 +7,25 @@ import { Deadlines } from '../../base/time/deadlines.ts'
 
 export class TtlTimers {
   readonly #deadlines = new Deadlines<string>()
+  /** The checks whose present deadline has been extended. */
+  readonly #extended = new Set<string>()
   #pausedAt: Instant | undefined
 
   set(now: Instant, id: string, leftMs: Millis): void {
+    this.#extended.delete(id)
     this.#deadlines.set(id, (this.#pausedAt ?? now) + leftMs)
   }
 
+  /** Adds `byMs` to a deadline that is nearer than that, but only once. */
+  extend(now: Instant, id: string, byMs: Millis): void {
+    const leftMs = this.leftMs(now, id)
+    if (leftMs === undefined || leftMs >= byMs || this.#extended.has(id)) return
+    this.set(now, id, leftMs + byMs)
+    this.#extended.add(id)
+  }
+
   delete(id: string): void {
+    this.#extended.delete(id)
     this.#deadlines.delete(id)
   }
 

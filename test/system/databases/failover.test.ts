@@ -34,7 +34,7 @@ async function localRoles(host: Host): Promise<string[]> {
   const [services, checks] = await Promise.all([list<Service>('agent/services'), list<Check>('agent/checks')])
   assert.notEqual(checks.length, 0, 'the agent has not cached the token')
   const isCritical = (id: string) => checks.some(({ ServiceID, Status }) => ServiceID === id && Status === 'critical')
-  // Only its tag shows Vault's role. Its TTL check expires for a moment whenever a renewal waits for a token lookup.
+  // Only its tag shows Vault's role. Its TTL check expires if a renewal waits for a token lookup for over 3 s.
   return services
     .filter(({ ID, Service }) => Service === 'vault' || !isCritical(ID))
     .flatMap(({ Service, Tags }) => Tags.map((tag) => `${tag}.${Service}`))

@@ -331,8 +331,10 @@ async function reportCheck(exchange: Exchange, status: CheckStatus, output: stri
   refuseNamespace(exchange)
   const shared = sharesCheck(exchange, exchange.rest) && (await renewShared(exchange, status, output))
   if (shared) return shared
-  vetCheckUpdate(await authorizer(exchange), exchange, exchange.rest)
   const { rest: id, backend } = exchange
+  const resolving = authorizer(exchange)
+  if (resolving instanceof Promise) backend.self.onUpdateDelayed(id)
+  vetCheckUpdate(await resolving, exchange, id)
   await backend.self.updateCheck(id, status, output, token(exchange)).catch((error: unknown) => {
     throw backend.self.checks().some(({ check }) => check.CheckID === id) ? error : unknownCheck(id)
   })
