@@ -180,6 +180,8 @@ function otherCode(text: string): ErrorCode {
   if (text === GRPC_STOPPING) return 'shutting-down'
   // A Consul leader refuses such a write before it appends it, so it may be sent to the next leader.
   if (text.endsWith('leadership transfer in progress')) return 'no-leader'
+  // A change of the leader has discarded the earlier chunks of a large write, so none of it was applied.
+  if (text.endsWith('please resubmit call for rechunking')) return 'no-leader'
   return TOO_LARGE.some((each) => text.includes(each)) ? 'too-large' : 'refused'
 }
 

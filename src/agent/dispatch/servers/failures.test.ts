@@ -9,6 +9,7 @@ const FAILURES: [Failure, Error][] = [
   ['unsent', new ConnectionLost('refused', false)],
   ['no-leader', new ConsulError('no-leader')],
   ['no-leader', errorFromText('raft apply failed: leadership transfer in progress')],
+  ['no-leader', errorFromText('raft apply failed: please resubmit call for rechunking')],
   ['server-limit', new ConsulError('retry-elsewhere')],
   ['leader-limit', new ConsulError('retry-later')],
   ['unavailable', errorFromText(`${new ConsulError('retry-elsewhere').message}: overloaded`)],
