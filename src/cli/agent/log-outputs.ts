@@ -1,6 +1,11 @@
 /**
  * The outputs of the agent's log: the standard streams, the log file and syslog. Each has a queue. What is left in it goes
  * to the next program at a restart, and is reported as lost at an exit.
+ *
+ * An exit waits up to 5 s for each slow reader, and 1 s for one that hangs or for a disk; a named pipe counts as a
+ * disk. Standard output then ends with a whole line and the number of dropped ones. If its buffer cannot grow, as on a
+ * terminal or with journald, that number goes to standard error, and a line of over 4 KiB may be cut. In a named pipe,
+ * any line may be cut.
  */
 import { stat } from 'node:fs/promises'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'

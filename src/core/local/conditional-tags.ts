@@ -1,6 +1,8 @@
 /**
  * Runs the probes of conditional tags, and keeps each service's tags equal to its declared ones plus those whose probe
  * passes. Anti-entropy sees only the result. No file has it, so only a restart in place carries it over.
+ *
+ * The results are not stored because an outdated tag, such as a former primary's, is worse than a missing one.
  */
 import { assert } from '../../base/assert.ts'
 import { deepEqual } from '../../base/data/deep-equal.ts'

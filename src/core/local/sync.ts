@@ -5,6 +5,9 @@
  *
  * It is `stopped`, `waiting`, or `retrying` after a failed full sync, when changes alone start no run. At most one run
  * is in progress. Unless it is stopped, the next full sync is always planned, so whatever a run has missed is repaired.
+ *
+ * A full sync also starts, and reads from the leader, when gossip shows that the cluster took this agent for gone, or
+ * that its former name has failed: the catalog may have lost its node meanwhile.
  */
 
 import { assert } from '../../base/assert.ts'

@@ -1,6 +1,10 @@
 /**
  * Finds or makes the source of a query. All queries about one service with one token share a subscription, whatever
  * their filters. A view that cannot use that gets blocking queries on the server that RPCs go to.
+ *
+ * An early view of a small service starts with a blocking query, which needs no snapshot, and subscribes only if it is
+ * read again after that query's random timeout. With equal timeouts, 2,000 views would subscribe at once, which cuts
+ * the rate of DNS answers to a twentieth for several seconds. A `max_query_time` below 5 minutes narrows the spread.
  */
 
 import { detached } from '../../../base/cache/heap-size.ts'

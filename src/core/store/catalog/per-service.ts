@@ -4,6 +4,8 @@
  * Writes do nothing for this. A value is valid while the indexes that wake its service's blocking queries are
  * unchanged. It is held by the service's row of the index table, so it is freed by the next change, and no restored
  * state finds it.
+ *
+ * A list with `?filter` or `?node-meta` cannot use these values, and scans the instances.
  */
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
 import type { Index } from '../../../base/text/units.ts'
