@@ -13,7 +13,7 @@ import { makePeers } from './peers.ts'
 
 const OK = { ':status': 200, 'grpc-status': '0' }
 
-test('calls share a connection, end separately, and close it with the last', async (t) => {
+test('calls share a connection and end separately; it closes when it is idle, or the last has had no response', async (t) => {
   const server = createServer()
   const sessions: ServerHttp2Session[] = []
   const waiting = Promise.withResolvers<ServerHttp2Stream>()
@@ -32,7 +32,14 @@ test('calls share a connection, end separately, and close it with the last', asy
   )
   await once(listener.listen(0, '127.0.0.1'), 'listening')
   const host = nodeHost(silentLog)
-  const peers = makePeers(host)
+  const timers: { ms: number; run(): void }[] = []
+  const peers = makePeers({
+    ...host,
+    wake(at, run) {
+      timers.push({ ms: Math.round(at - host.now()), run })
+      return host.wake(at, run)
+    },
+  })
   t.after(() => {
     peers.stop()
     listener.close()
@@ -52,7 +59,18 @@ test('calls share a connection, end separately, and close it with the last', asy
   await kept
   assert.equal(sessions.length, 1)
 
+  await call('/later')
+  assert.equal(sessions.length, 1)
+  timers.findLast(({ ms }) => ms > 4_000 && ms <= 5_000)!.run()
   await closed
   await call('/later')
   assert.equal(sessions.length, 2)
+
+  const lost = new Cancellation()
+  const closedAgain = new Promise((done) => sessions[1]!.once('close', done))
+  const unanswered = call('/canceled', lost)
+  await once(server, 'stream')
+  lost.abort()
+  await assert.rejects(unanswered, /request canceled/)
+  await closedAgain
 })

@@ -33,6 +33,10 @@ export function withGrpcMethods(pool: Pool, host: PeersHost): Pool {
       peers.stop()
       pool.stop()
     },
+    drop(address) {
+      peers.evict(address)
+      pool.drop(address)
+    },
     call(address, method, args, options) {
       if (!isGrpcMethod(method)) return pool.call(address, method, args, options)
       const overGrpc = () => call(host, peers, address, method, args as never, options)
@@ -62,7 +66,8 @@ async function call<M extends GrpcMethod>(
   try {
     const outgoing = { path, request, headers: optionHeaders(args as QueryOptions) }
     const limits = { ...options, replyBytesMax: REPLY_BYTES_MAX }
-    const { head, message } = await peers.use(address, (peer) => unaryCall(host, peer, outgoing, limits))
+    const blocks = Boolean((args as QueryOptions).MinQueryIndex)
+    const { head, message } = await peers.use(address, (peer) => unaryCall(host, peer, outgoing, limits), blocks)
     return { ...decode(reply as Message<object>, message), ...metaOf(head) } as Reply<M>
   } catch (error) {
     if (error instanceof ProtobufError) throw new ConnectionLost(error.message, true, { cause: error })

@@ -3,9 +3,9 @@
  * goes silent (host/net/watchdog.ts).
  */
 
-import type { Millis } from '../../../base/text/units.ts'
+import type { Instant, Millis } from '../../../base/text/units.ts'
 import type { ServerInfo } from '../../../core/gossip/servers.ts'
-import type { Conn, Host } from '../../../host/host.ts'
+import type { Cancel, Conn, Host } from '../../../host/host.ts'
 import { type Http2Peer, openHttp2 } from '../../../host/http2/client.ts'
 import { PacedConn } from '../../../host/net/paced-conn.ts'
 import { Paths, type PathTiming, PROBE_MS } from '../../../host/net/paths.ts'
@@ -18,6 +18,8 @@ import { dialServer, type ServerDialer } from './protocols.ts'
 const RECEIVING = { method: 'events of subscriptions' }
 /** Consul rejects a subscription without a topic at once. For an unknown method it would log a warning. */
 const PROBE_REQUEST = frame(new Uint8Array())
+/** A connection of unary calls stays open for so long after the last. Nothing probes it meanwhile. */
+const IDLE_MS: Millis = 5_000
 
 export interface PeersHost extends ServerDialer, Pick<Host, 'now' | 'wake' | 'scheduler' | 'paths'> {
   /** Replaces the client of node:http2, of which a process that simulates thousands of agents cannot afford so many. */
@@ -35,12 +37,13 @@ export interface Peers extends ServerConnections {
 
 export interface GrpcPool extends Peers {
   /**
-   * Lends the connection to one unary call. Unless `at` has asked for it too, it closes with the last of them: nothing
-   * probes it, so an idle one could be dead. Each proxy of an exported service has a blocking call, and servers limit
-   * the connections per client, so concurrent calls must share it.
+   * Lends the connection to one unary call. Unless `at` has asked for it too, it closes soon after the last of them.
+   * Each proxy of an exported service has a blocking call, and servers limit the connections per client, so concurrent
+   * calls must share it.
+   * @param blocks the server may stay silent. Otherwise it owes a sign of life, since an idle connection could be dead
    * @throws ConnectionLost if the server is unreachable
    */
-  use<T>(address: string, run: (peer: Pick<Http2Peer, 'call'>) => Promise<T>): Promise<T>
+  use<T>(address: string, run: (peer: Pick<Http2Peer, 'call'>) => Promise<T>, blocks?: boolean): Promise<T>
 }
 
 export function makePeers(host: PeersHost): GrpcPool {
@@ -63,19 +66,31 @@ export function makePeers(host: PeersHost): GrpcPool {
     async at(server) {
       const connection = connectionTo(server)
       connection.isKept = true
+      connection.cancelClose?.()
       return connection.opened.promise
     },
-    async use(address, run) {
+    async use(address, run, blocks = false) {
       const connection = connectionTo({ address })
+      connection.cancelClose?.()
       connection.users++
+      if (!connection.isKept && !blocks) connection.askedAt = host.now()
+      let isLost = false
       try {
         return await connection.opened.promise.then(run, (cause: Error) => {
           throw new ConnectionLost(`rpc error getting client: ${cause.message}`, false, { cause })
         })
+      } catch (error) {
+        isLost = error instanceof ConnectionLost
+        throw error
       } finally {
         if (--connection.users === 0 && !connection.isKept) {
-          connection.onSilent(new Error('unused'))
-          if (connections.get(address) === connection) connections.delete(address)
+          const close = () => {
+            connection.onSilent(new Error('unused'))
+            if (connections.get(address) === connection) connections.delete(address)
+          }
+          // A call that has given up on a silent server must not leave its connection to the next.
+          if (isLost || connection.isClosed) close()
+          else connection.cancelClose = host.wake(host.now() + IDLE_MS, close)
         }
       }
     },
@@ -106,6 +121,9 @@ class Connection implements Watched {
   isKept = false
   /** The unary calls that need it. */
   users = 0
+  /** When the last unary call began that does not block. */
+  askedAt: Instant = Number.NEGATIVE_INFINITY
+  cancelClose: Cancel | undefined
   readonly #server: Server
   #conn: Conn | undefined
   #peer: Http2Peer | undefined
@@ -136,7 +154,7 @@ class Connection implements Watched {
 
   awaits(): 'response' | 'event' | undefined {
     if (this.isClosed) return undefined
-    if (this.#peer?.handshakeDone !== true) return 'response'
+    if (this.#peer?.handshakeDone !== true || this.watchdog.heardAt < this.askedAt) return 'response'
     // A probe of a Consul server is a subscription, about which one without streaming would log a warning.
     return this.isKept && this.#peer.calls > 0 ? 'event' : undefined
   }
@@ -150,6 +168,7 @@ class Connection implements Watched {
 
   onSilent(error: Error): void {
     this.#isAbandoned = true
+    this.cancelClose?.()
     this.watchdog.stop()
     this.opened.reject(error)
     this.#peer?.destroy()
