@@ -8,6 +8,9 @@ import { FLAG, RCODE, TYPE } from './message.ts'
 import { addressOfReverse, isEncodable } from './name.ts'
 import { callRpc, type Resolution, rcodeOfError, soa, type Task } from './task.ts'
 
+/** An IPv6 address has many spellings, and an IPv4 address may be mapped into one. */
+const OTHER_SPELLINGS = 'Address contains ":"'
+
 export function* reverse(task: Task, name: string): Resolution<void> {
   const { zone, answer, query } = task
   const address = addressOfReverse(name)
@@ -27,18 +30,20 @@ export function* reverse(task: Task, name: string): Resolution<void> {
 function* ownerOf(task: Task, address: number | Uint8Array, failures: number[]): Resolution<string | undefined> {
   const { zone } = task
   const options = { Datacenter: zone.datacenter, Token: zone.token, AllowStale: zone.allowStale }
+  const text = formatIp(address)
   try {
-    const nodes = yield* callRpc('Catalog.ListNodes', options)
-    for (const node of nodes.Nodes ?? []) {
-      const own = parseIp(node.Address)
-      if (own === undefined || !sameIp(own, address)) continue
-      const name = nodeName(zone.domain, node, zone.datacenter)
-      if (isEncodable(name)) return name
+    for (const Filter of [`Address == "${text}"`, OTHER_SPELLINGS]) {
+      const nodes = yield* callRpc('Catalog.ListNodes', { ...options, Filter })
+      for (const node of nodes.Nodes ?? []) {
+        const own = parseIp(node.Address)
+        if (own === undefined || !sameIp(own, address)) continue
+        const name = nodeName(zone.domain, node, zone.datacenter)
+        if (isEncodable(name)) return name
+      }
     }
   } catch (error) {
     failures.push(rcodeOfError(error))
   }
-  const text = formatIp(address)
   try {
     const args = { ...options, ServiceName: '', ServiceAddress: text }
     const services = yield* callRpc('Catalog.ServiceNodes', args)

@@ -13,7 +13,7 @@ import { FilterError } from './errors.ts'
 import { compile } from './evaluate.ts'
 import { Evaluation, type Term } from './evaluation.ts'
 import type { Fields } from './fields.ts'
-import { FilterSyntaxError, parseFilter, parseInSlices } from './parse.ts'
+import { FilterSyntaxError, type Match, parseFilter, parseInSlices } from './parse.ts'
 import { FilterPatterns, matchesOf, patternCosts } from './patterns.ts'
 
 export {
@@ -34,6 +34,8 @@ export {
 
 interface Compiled {
   first: Term
+  /** Set if the whole filter is one `==` on a top-level field. */
+  equality?: Match | undefined
   patterns: FilterPatterns
   /** Set if only a stored filter may use it. */
   overBudget: string | undefined
@@ -69,6 +71,12 @@ export class Filter {
 
   constructor(compiled: Compiled | (() => Slices<Compiled>)) {
     this.#compiled = compiled
+  }
+
+  /** The value that every matching row has in this field, if the filter plainly says so. An index can then find them. */
+  requiredValue(field: string): string | undefined {
+    const equality = typeof this.#compiled === 'function' ? undefined : this.#compiled.equality
+    return equality?.selector[0] === field ? equality.value : undefined
   }
 
   /**
@@ -169,7 +177,9 @@ function* cached(expression: string, fields: Fields, isStored: () => boolean): S
   if (overBudget !== undefined && !isStored()) throw new FilterError(overBudget)
   const deferred = totalCost(costs, 'compile') > IMMEDIATE_COST_MAX
   const patterns = new FilterPatterns(deferred)
-  const compiled = { first: yield* compile(parsed, fields, patterns), patterns, overBudget, deferred }
+  const isEquality = parsed.kind === 'match' && parsed.operator === 'Equal' && parsed.selector.length === 1
+  const equality = isEquality ? parsed : undefined
+  const compiled = { first: yield* compile(parsed, fields, patterns), equality, patterns, overBudget, deferred }
   const bytes = matchesOf(parsed).length * BYTES_PER_COMPARISON + expression.length * BYTES_PER_CHAR
   cache.set(key, compiled, bytes + totalCost(costs, 'bytes'))
   return compiled

@@ -196,6 +196,18 @@ test('a node whose name is no DNS name spoils neither PTR nor NS records', async
   assert.match(await answer('consul', 'NS'), /east-1\.node/)
 })
 
+test('a PTR query finds a node however its address is spelled', async () => {
+  const nibbles = [...'20010db80000000000000000000000ab'].reverse().join('.')
+  for (const [Address, name] of [
+    ['2001:DB8:0::AB', `${nibbles}.ip6.arpa`],
+    ['2001:db8::ab', `${nibbles}.ip6.arpa`],
+    ['::ffff:10.7.0.1', '1.0.7.10.in-addr.arpa'],
+  ] as const) {
+    assert.ok((await send('PUT', 'catalog/register', { Node: 'spelled', Address })).ok)
+    assert.match(JSON.stringify((await queryDns(east.ports.dns, name, 'PTR')).answers), /spelled\.node/, Address)
+  }
+})
+
 test('names in requests that Prometheus cannot tell apart are one series', async () => {
   for (const name of ['x%ff', 'x%fe']) await send('GET', `health/service/${name}`)
   for (const name of ['a-b', 'a.a', 'a_b']) assert.ok((await send('PUT', `event/fire/${name}`)).ok)

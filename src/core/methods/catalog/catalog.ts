@@ -37,7 +37,7 @@ import { overwriteOps } from '../../store/catalog/overwrite.ts'
 import { serviceAllowance } from '../../store/catalog/stored-nesting.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { filterRows } from '../../store/engine/slices.ts'
-import { nodeDomainPrefix } from '../../store/engine/tables.ts'
+import { nodeAddressPrefix, nodeDomainPrefix, nodeKey } from '../../store/engine/tables.ts'
 import { anyGatewayServices, connectNodes } from '../../store/mesh/connect-reads.ts'
 import { readIndex } from '../../store/read-indexes.ts'
 import { refused, requirePermission } from '../errors.ts'
@@ -52,7 +52,7 @@ import { withProbedStatus } from './probed-status.ts'
 import { limitCheck, limitName, NodeGrowth, TagCopies } from './repetition-limits.ts'
 import { serviceList } from './service-list.ts'
 import { updateCheck } from './update-check.ts'
-import { flagHidden, hasMeta, instanceRows, nodeReader, serviceRowReader } from './visibility.ts'
+import { flagHidden, hasMeta, instanceRows, nodeReader, readsAll, serviceRowReader } from './visibility.ts'
 
 const ANY_ADDRESS = new Set(['0.0.0.0', '::', '[::]'])
 const DONE: Empty = {}
@@ -97,9 +97,13 @@ export const catalogMethods = withPeerReads({
 
   'Catalog.ListNodes': sliced<'Catalog.ListNodes'>(function* (txn, args, authorizer) {
     const filter = compileFilter(args.Filter, NODE_FIELDS)
-    const found = yield* nodes(txn, args.NodeMetaFilters)
+    const candidates = filter && !hasMeta(args) ? indexedNodes(txn, filter) : undefined
+    const found = yield* nodes(txn, args.NodeMetaFilters, candidates)
     const mayRead = (node: Node) => authorizer.allowed('node', 'read', node.Node)
-    if (hasMeta(args) && (yield* flagHidden(authorizer, () => txn.prefix('nodes', ''), mayRead))) found.Nodes ??= []
+    const mayMissHidden = (hasMeta(args) || candidates !== undefined) && !readsAll(authorizer, 'node')
+    if (mayMissHidden && (yield* flagHidden(authorizer, () => txn.prefix('nodes', ''), mayRead))) found.Nodes ??= []
+    // The list is nil only if there was nothing to filter.
+    if (candidates !== undefined && hasNodes(txn)) found.Nodes ??= []
     if (found.Nodes === null) return found
     if (!authorizer.all) found.Nodes = yield* filterRows(found.Nodes, mayRead)
     if (filter !== undefined) found.Nodes = yield* filter.select(found.Nodes)
@@ -186,6 +190,15 @@ export const catalogMethods = withPeerReads({
     return { Index: found.Index, NodeServices: { Node, Services: shown } }
   }),
 } satisfies Partial<MethodTable>)
+
+/** The only nodes that can match a filter on their name or address. */
+function indexedNodes(txn: ReadTxn, filter: Filter): Iterable<Node> | undefined {
+  const [name, address] = [filter.requiredValue('Node'), filter.requiredValue('Address')]
+  if (name !== undefined) return [txn.get('nodes', nodeKey(name)) ?? []].flat()
+  return address === undefined ? undefined : txn.by('nodes-by-address', nodeAddressPrefix(address))
+}
+
+const hasNodes = (txn: ReadTxn): boolean => !txn.prefix('nodes', '')[Symbol.iterator]().next().done
 
 /** The nodes that one read examines for a readable one. */
 const NODES_BELOW_MAX = 1_000

@@ -28,11 +28,14 @@ import { LAST_NODE_EXTINCTION, nodeIndexKey, serviceIndex } from './service-inde
 
 export type MetaFilters = Record<string, string> | null | undefined
 
-/** Lists nodes by name, optionally only those whose metadata contains every pair in `filters`. */
-export function* nodes(txn: ReadTxn, filters?: MetaFilters): Slices<Found<IndexedNodes>> {
+/**
+ * Lists nodes by name, optionally only those whose metadata contains every pair in `filters`.
+ * @param candidates all nodes by default
+ */
+export function* nodes(txn: ReadTxn, filters?: MetaFilters, candidates?: Iterable<Node>): Slices<Found<IndexedNodes>> {
   const wanted = metaPairs(filters)
   const index = txn.tableIndex('nodes')
-  const found = yield* collectRows(txn.prefix('nodes', ''), (node) => matchesMeta(node.Meta, wanted))
+  const found = yield* collectRows(candidates ?? txn.prefix('nodes', ''), (node) => matchesMeta(node.Meta, wanted))
   return { Index: index, Nodes: orNull(found) }
 }
 

@@ -89,6 +89,8 @@ export type TableName = keyof Tables
 export interface Indexes {
   /** Lower-cased node id \0 node, of nodes that have one. */
   'nodes-by-id': 'nodes'
+  /** address \0 node */
+  'nodes-by-address': 'nodes'
   /** The labels of the node's name from right to left, of names with a dot. */
   'nodes-by-domain': 'nodes'
   /** service name \0 node \0 service id */
@@ -110,6 +112,7 @@ export interface Indexes {
   'gateways-by-kind': 'services'
   // Like the local catalog's indexes, prefixed with the peer name and \0.
   'imported-nodes-by-id': 'imported-nodes'
+  'imported-nodes-by-address': 'imported-nodes'
   'imported-nodes-by-domain': 'imported-nodes'
   'imported-services-by-name': 'imported-services'
   'imported-services-by-destination': 'imported-services'
@@ -187,6 +190,8 @@ export interface ReadTxn {
 export interface EntriesView extends Entries {
   /** Takes constant time, and is allowed inside a write. */
   pin(): PinnedEntries
+  /** Like `ReadTxn.prefix`, with null for each value. */
+  withoutValues(prefix: string, after?: string): Iterable<DirEntry>
 }
 
 export interface WriteTxn extends ReadTxn {

@@ -166,6 +166,11 @@ export function nodeDomainPrefix(name: string): string {
 
 const reversedLabels = (name: string): string => fold(name).split('.').reverse().join('.')
 
+/** Prefix in `nodes-by-address` of the nodes whose address is spelled like this. */
+export function nodeAddressPrefix(address: string): string {
+  return `${exactKey(address)}\0`
+}
+
 /** Prefix of the one node with this id in `nodes-by-id`. */
 export function nodeIdPrefix(id: string): string {
   return `${fold(id)}\0`
@@ -197,6 +202,7 @@ const CATALOG: { [T in 'nodes' | 'services' | 'checks']: TableSpec<T> } = {
     key: (row) => fold(row.Node),
     indexes: [
       { name: 'nodes-by-id', key: (row) => (row.ID === '' ? undefined : `${fold(row.ID)}\0${fold(row.Node)}`) },
+      { name: 'nodes-by-address', key: (row) => nodeAddressPrefix(row.Address) + fold(row.Node) },
       { name: 'nodes-by-domain', key: (row) => (row.Node.includes('.') ? reversedLabels(row.Node) : undefined) },
     ],
   },
@@ -382,6 +388,7 @@ export const TABLE_NAMES = Object.keys(TABLES) as TableName[]
 /** The table of each index. */
 export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'nodes-by-id': 'nodes',
+  'nodes-by-address': 'nodes',
   'nodes-by-domain': 'nodes',
   'services-by-name': 'services',
   'checks-by-service': 'checks',
@@ -389,6 +396,7 @@ export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'checks-by-node-service': 'checks',
   'checks-by-status': 'checks',
   'imported-nodes-by-id': 'imported-nodes',
+  'imported-nodes-by-address': 'imported-nodes',
   'imported-nodes-by-domain': 'imported-nodes',
   'imported-services-by-name': 'imported-services',
   'imported-services-by-destination': 'imported-services',

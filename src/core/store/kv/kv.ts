@@ -239,17 +239,20 @@ export function* kvKeysSlices(
    * it.
    */
   let index: Index | null | undefined
-  let rows = txn.prefix('kvs', keyPrefix)[Symbol.iterator]()
+  // Only for the watch set.
+  txn.prefix('kvs', keyPrefix)
+  const entries = txn.entries()
+  let rows = entries.withoutValues(keyPrefix)[Symbol.iterator]()
   for (let step = rows.next(); step.done !== true; step = rows.next()) {
     const entry = step.value
-    if (slice.full(rowUnits(entry.Value === null ? 0 : entry.Value.length))) yield
+    if (slice.full()) yield
     if (entry.ModifyIndex > highestIndex) highestIndex = entry.ModifyIndex
     if (branch !== undefined && entry.Key.startsWith(branch)) {
       seen += 1
       if (seen < SEEK_THRESHOLD || index === null) continue
       index ??=
         prefix === '' ? kvTableIndex(txn) : (txn.highestUnder(keyPrefix, yield* withTombstones(txn, prefix, 0)) ?? null)
-      if (index !== null) rows = txn.prefix('kvs', keyPrefix, kvKey(branch))[Symbol.iterator]()
+      if (index !== null) rows = entries.withoutValues(keyPrefix, kvKey(branch))[Symbol.iterator]()
       continue
     }
     if (visible !== undefined && !visible(entry.Key)) continue

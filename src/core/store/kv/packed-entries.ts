@@ -133,7 +133,11 @@ export class PackedEntries implements RowMap<DirEntry>, EntriesView, Keyed {
   }
 
   under(prefix: string, after?: string): Iterable<DirEntry> {
-    return new Entries(this.order, this.reader, prefix, after)
+    return new Entries(this.order, this.reader, prefix, after, true)
+  }
+
+  withoutValues(prefix: string, after?: string): Iterable<DirEntry> {
+    return new Entries(this.order, this.reader, prefix, after, false)
   }
 
   head(key: string): EntryHead | undefined {
@@ -425,9 +429,17 @@ class Entries implements Iterable<DirEntry>, Iterator<DirEntry> {
   private readonly reader: EntryReader
   private readonly prefix: string
   private readonly after: string | undefined
+  private readonly withValues: boolean
   private cursor: Cursor<number> | undefined = undefined
 
-  constructor(view: OrderedView<number>, reader: EntryReader, prefix: string, after: string | undefined) {
+  constructor(
+    view: OrderedView<number>,
+    reader: EntryReader,
+    prefix: string,
+    after: string | undefined,
+    withValues: boolean,
+  ) {
+    this.withValues = withValues
     this.view = view
     this.reader = reader
     this.prefix = prefix
@@ -435,15 +447,18 @@ class Entries implements Iterable<DirEntry>, Iterator<DirEntry> {
   }
 
   [Symbol.iterator](): Iterator<DirEntry> {
-    return new Entries(this.view, this.reader, this.prefix, this.after)
+    return new Entries(this.view, this.reader, this.prefix, this.after, this.withValues)
   }
 
   next(): IteratorResult<DirEntry> {
     this.cursor ??= this.view.cursor(this.prefix, this.after)
-    const { cursor } = this
-    return cursor.next()
-      ? { done: false, value: this.reader.listEntry(cursor.key, cursor.value!) }
-      : { done: true, value: undefined }
+    const { cursor, reader } = this
+    if (!cursor.next()) return { done: true, value: undefined }
+    const { key, value: address } = cursor
+    return {
+      done: false,
+      value: this.withValues ? reader.listEntry(key, address!) : reader.entry(key, address!, false),
+    }
   }
 }
 
@@ -468,7 +483,11 @@ class PackedSnapshot implements RowMapSnapshot<DirEntry>, EntriesView {
   }
 
   under(prefix: string, after?: string): Iterable<DirEntry> {
-    return new Entries(this.view, this.reader, prefix, after)
+    return new Entries(this.view, this.reader, prefix, after, true)
+  }
+
+  withoutValues(prefix: string, after?: string): Iterable<DirEntry> {
+    return new Entries(this.view, this.reader, prefix, after, false)
   }
 
   highestUnder(prefix: string, known: number): number | undefined {

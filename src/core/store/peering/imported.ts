@@ -18,6 +18,7 @@ const TABLE_OF: { readonly [T in TableName]?: TableName } = {
 
 const INDEX_OF: { readonly [I in IndexName]?: IndexName } = {
   'nodes-by-id': 'imported-nodes-by-id',
+  'nodes-by-address': 'imported-nodes-by-address',
   'nodes-by-domain': 'imported-nodes-by-domain',
   'services-by-name': 'imported-services-by-name',
   'services-by-destination': 'imported-services-by-destination',
