@@ -205,7 +205,7 @@ const READS = {
   'Intention.Get': READ,
   'Intention.List': AUTHORITATIVE_READ,
   'Intention.Match': AUTHORITATIVE_READ,
-  'Internal.CatalogOverview': READ,
+  'Internal.CatalogOverview': SHAREABLE_READ,
   'Internal.EnabledGates': { ...READ, size: 'small' },
   'Internal.ExportedPeeredServices': READ,
   'Internal.ExportedServicesForPeer': READ,

@@ -51,6 +51,8 @@ export type ReadSubject =
   | 'trust domain'
   /** A check with that service name has changed, which is not a check of one of the service's instances. */
   | 'stray checks'
+  /** A check of a node itself has come, gone, or changed its name or status. Its name is "". */
+  | 'node checks'
   /** The name, an ID or its first two digits, has come to mean another node, or none. */
   | 'node ID'
   /** A node has come, gone or changed its spelling whose name ends with a dot and this name. */
@@ -237,7 +239,13 @@ function ofCheck(before: HealthCheck | undefined, after: HealthCheck | undefined
     keys.push(keyOf('stray checks', before.ServiceName))
   }
   if (after?.ServiceName && after.ServiceID === '') keys.push(keyOf('stray checks', after.ServiceName))
+  if (countedAs(before) !== countedAs(after)) keys.push(keyOf('node checks', ''))
   return keys
+}
+
+/** What a check adds to the summary of the nodes. */
+function countedAs(check: HealthCheck | undefined): string | undefined {
+  return check !== undefined && nameStem(check.ServiceID) === '' ? `${check.Status}\0${check.Name}` : undefined
 }
 
 /** Consul records nothing for the previous owner of a moved check, and a deletion under the check's outdated name. */

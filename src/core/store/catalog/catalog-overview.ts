@@ -1,8 +1,10 @@
 /** Counts all nodes, services and checks by health status. Source: Consul's agent/consul/server_overview.go. */
 import { SliceCounter, type Slices } from '../../../base/slices.ts'
+import type { Index } from '../../../base/text/units.ts'
 import type { CatalogSummary, HealthSummary } from '../../../model/catalog/internal.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { nodeServicePrefix, serviceNamePrefix } from '../engine/tables.ts'
+import { readIndex } from '../read-indexes.ts'
 import { PerService } from './per-service.ts'
 
 type Tally = Map<string, HealthSummary>
@@ -15,10 +17,41 @@ const ofServices = new PerService(function* (txn, name, slice) {
   return { services: [...services.values()], checks: [...checks.values()] }
 })
 
+/** By the `nodes` row of the index table, which every change of a node replaces, and which no restored state has. */
+const ofNodes = new WeakMap<object, { checksIndex: Index; nodes: HealthSummary[] | null; checks: HealthSummary[] }>()
+/** The same for the whole result, by the `checks` row. */
+const overviews = new WeakMap<object, { nodes: unknown; services: unknown; summary: CatalogSummary }>()
+
 export function* catalogOverview(txn: ReadTxn): Slices<CatalogSummary> {
-  const [nodes, services, checks]: [Tally, Tally, Tally] = [new Map(), new Map(), new Map()]
-  const slice = new SliceCounter()
+  const [nodes, services, checks] = ['nodes', 'services', 'checks'].map((table) => txn.get('index', table))
+  let known = checks && overviews.get(checks)
+  if (known === undefined || known.nodes !== nodes || known.services !== services) {
+    known = { nodes, services, summary: yield* summarize(txn) }
+    if (checks !== undefined) overviews.set(checks, known)
+  }
+  return { ...known.summary }
+}
+
+function* summarizeNodes(txn: ReadTxn, slice: SliceCounter) {
+  const version = txn.get('index', 'nodes')
+  const checksIndex = readIndex(txn, 'node checks', '')
+  const known = version && ofNodes.get(version)
+  if (known?.checksIndex === checksIndex) return known
+  const [nodes, checks]: [Tally, Tally] = [new Map(), new Map()]
   for (const { Node } of txn.prefix('nodes', '')) count(nodes, '', yield* countChecks(txn, checks, Node, '', slice))
+  const found = { checksIndex, nodes: sortedByName(nodes), checks: [...checks.values()] }
+  if (version !== undefined) ofNodes.set(version, found)
+  return found
+}
+
+function* summarize(txn: ReadTxn): Slices<CatalogSummary> {
+  const [services, checks]: [Tally, Tally] = [new Map(), new Map()]
+  const slice = new SliceCounter()
+  const { nodes: Nodes, checks: nodeChecks } = yield* summarizeNodes(txn, slice)
+  for (const summary of nodeChecks) {
+    add(checks, summary)
+    if (slice.full()) yield
+  }
   for (const service of (yield* ofServices.all(txn)).values()) {
     for (const summary of service.services) add(services, summary)
     for (const summary of service.checks) {
@@ -26,7 +59,7 @@ export function* catalogOverview(txn: ReadTxn): Slices<CatalogSummary> {
       if (slice.full()) yield
     }
   }
-  return { Nodes: sortedByName(nodes), Services: sortedByName(services), Checks: sortedByName(checks) }
+  return { Nodes, Services: sortedByName(services), Checks: sortedByName(checks) }
 }
 
 /**
@@ -55,7 +88,10 @@ function summaryOf(tally: Tally, name: string): HealthSummary {
 
 function add(tally: Tally, part: HealthSummary): void {
   const summary = summaryOf(tally, part.Name)
-  for (const field of ['Total', 'Passing', 'Warning', 'Critical'] as const) summary[field] += part[field]
+  summary.Total += part.Total
+  summary.Passing += part.Passing
+  summary.Warning += part.Warning
+  summary.Critical += part.Critical
 }
 
 function count(tally: Tally, name: string, status: string): void {

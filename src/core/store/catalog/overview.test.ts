@@ -107,6 +107,32 @@ suite('catalog statistics', () => {
     ])
   })
 
+  test('a repeated overview shows each change of a node, an instance or a check', () => {
+    const store = catalog()
+    let index = 100
+    const register = (body: object) =>
+      store.apply(++index, { type: 'Register', body: { Datacenter: 'dc1', Node: 'a', Address: '10.0.0.1', ...body } })
+    const check = (Status: string, ServiceID = '', Name = 'disk') =>
+      register({ Checks: [{ ...NO_CHECK, Node: 'a', CheckID: 'disk', Name, Status, ServiceID }] })
+    const counts = () => {
+      const { Nodes, Services, Checks } = store.read((txn) => drain(catalogOverview(txn)))
+      return [Nodes![0]!.Total, Nodes![0]!.Critical, Services!.length, Checks![0]!.Name, Checks![0]!.Critical]
+    }
+    assert.deepEqual(counts(), [2, 0, 4, 'web fast', 0])
+    check('passing')
+    assert.deepEqual(counts(), [2, 0, 4, 'disk', 0])
+    check('critical')
+    assert.deepEqual(counts(), [2, 1, 4, 'disk', 1])
+    check('critical', '', 'cpu')
+    assert.deepEqual(counts(), [2, 1, 4, 'cpu', 1])
+    check('critical', 'web', 'cpu')
+    assert.deepEqual(counts(), [2, 0, 4, 'cpu', 1])
+    register({ Node: 'c' })
+    assert.deepEqual(counts(), [3, 0, 4, 'cpu', 1])
+    register({ Service: { ...NO_SERVICE, ID: 'db', Service: 'db' } })
+    assert.deepEqual(counts(), [3, 0, 5, 'cpu', 1])
+  })
+
   test('the overview of an empty catalog is empty', () => {
     const nothing = makeStore(memoryRows()).read((txn) => drain(catalogOverview(txn)))
     assert.deepEqual(nothing, { Nodes: null, Services: null, Checks: null })

@@ -51,7 +51,7 @@ export class PerService<T> {
     const values = new Map<string, T>()
     const slice = new SliceCounter()
     for (let name = nextName(txn); name !== undefined; name = nextName(txn, name)) {
-      values.set(fold(name), yield* this.of(txn, name, name, slice))
+      values.set(fold(name), this.#known(txn, name, name)?.value ?? (yield* this.of(txn, name, name, slice)))
       if (slice.full(NAME_UNITS)) yield
     }
     return values
@@ -61,10 +61,10 @@ export class PerService<T> {
    * @param holder the service that holds the value: the service itself or, if it has no instances, one of its proxies
    */
   *of(txn: ReadTxn, name: string, holder: string, slice: SliceCounter): Slices<T> {
+    const known = this.#known(txn, name, holder)
+    if (known !== undefined) return known.value
     const row = indexRow(txn, holder)
-    const endpoints = this.#proxiesOf === undefined ? 0 : peekReadIndex(txn, 'endpoints', name)
-    const known = row && this.#entries.get(row)?.get(fold(name))
-    if (known?.endpoints === endpoints && known.versions.every((each) => isCurrent(txn, each))) return known.value
+    const endpoints = this.#endpointsIndex(txn, name)
     const value = yield* this.#compute(txn, name, slice)
     const proxies = (this.#proxiesOf?.(value) ?? []).map((proxy) => versionOf(txn, proxy))
     // A state that an early version wrote may lack the rows.
@@ -73,6 +73,21 @@ export class PerService<T> {
       this.#entries.set(row, (this.#entries.get(row) ?? new Map()).set(fold(name), entry))
     }
     return value
+  }
+
+  #known(txn: ReadTxn, name: string, holder: string): Entry<T> | undefined {
+    const row = indexRow(txn, holder)
+    const known = row && this.#entries.get(row)?.get(fold(name))
+    if (known === undefined || known.endpoints !== this.#endpointsIndex(txn, name)) return undefined
+    for (const version of known.versions) {
+      if (version.row !== row && version.row !== indexRow(txn, version.name)) return undefined
+      if (peekReadIndex(txn, 'service', version.name) !== version.index) return undefined
+    }
+    return known
+  }
+
+  #endpointsIndex(txn: ReadTxn, name: string): Index {
+    return this.#proxiesOf === undefined ? 0 : peekReadIndex(txn, 'endpoints', name)
   }
 }
 
@@ -87,8 +102,9 @@ export function* serviceNames(txn: ReadTxn, slice: SliceCounter): Slices<Map<str
 }
 
 function nextName(txn: ReadTxn, previous?: string): string | undefined {
-  const [row] = txn.by('services-by-name', '', previous === undefined ? undefined : serviceNamePrefix(previous))
-  return row && nameStem(row.Service.Service)
+  const after = previous === undefined ? undefined : serviceNamePrefix(previous)
+  for (const row of txn.by('services-by-name', '', after)) return nameStem(row.Service.Service)
+  return undefined
 }
 
 /** Instances whose name continues after a \0 are read with this service, but have indexes of their own. */
@@ -103,8 +119,4 @@ function indexRow(txn: ReadTxn, name: string): object | undefined {
 
 function versionOf(txn: ReadTxn, name: string): Version {
   return { name, row: indexRow(txn, name), index: peekReadIndex(txn, 'service', name) }
-}
-
-function isCurrent(txn: ReadTxn, { name, row, index }: Version): boolean {
-  return indexRow(txn, name) === row && peekReadIndex(txn, 'service', name) === index
 }
