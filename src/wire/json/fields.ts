@@ -213,14 +213,18 @@ export function float32Text(value: number): string {
 
 /** RFC 3339 in the time's own zone, without trailing zeros in the fraction (Go's RFC3339Nano). */
 export function timeJson({ seconds, nanos, offsetMin }: GoTime): string {
-  const local = new Date((seconds + (offsetMin ?? 0) * 60) * 1000).toISOString().slice(0, 19)
+  // `toISOString` takes several times as long.
+  const at = new Date((seconds + (offsetMin ?? 0) * 60) * 1000)
+  const day = `${String(at.getUTCFullYear()).padStart(4, '0')}-${pair(at.getUTCMonth() + 1)}-${pair(at.getUTCDate())}`
+  const local = `${day}T${pair(at.getUTCHours())}:${pair(at.getUTCMinutes())}:${pair(at.getUTCSeconds())}`
   const fraction = nanos === 0 ? '' : `.${trimTrailing(String(nanos).padStart(9, '0'), '0')}`
   return `"${local}${fraction}${zoneText(offsetMin ?? 0)}"`
 }
 
+const pair = (value: number) => (value < 10 ? `0${value}` : `${value}`)
+
 function zoneText(minutes: number): string {
   if (minutes === 0) return 'Z'
-  const pair = (value: number) => String(value).padStart(2, '0')
   const size = Math.abs(minutes)
   return `${minutes < 0 ? '-' : '+'}${pair(Math.floor(size / 60))}:${pair(size % 60)}`
 }

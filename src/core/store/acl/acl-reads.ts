@@ -5,36 +5,75 @@ import type { ReadTxn } from '../engine/rows.ts'
 import { aclNamePrefix, exactKey, fold } from '../engine/tables.ts'
 import { readIndex } from '../read-indexes.ts'
 
-function currentLinks(txn: ReadTxn, table: 'acl-policies' | 'acl-roles', links: AclLink[] | null): AclLink[] | null {
-  if (links === null) return null
-  const current = links.flatMap(({ ID }) => {
-    const row = txn.get(table, fold(ID))
-    return row === undefined ? [] : [{ ID, Name: row.Name }]
-  })
-  return current.length === links.length && current.every(({ Name }, i) => Name === links[i]!.Name) ? links : current
+type LinkTable = 'acl-policies' | 'acl-roles'
+type Owner = Pick<AclToken, 'Policies'> & Partial<Pick<AclToken, 'Roles'>>
+
+/** For one read. It looks each policy and role up once, since many tokens share them. */
+export class LinkReader {
+  readonly #txn: ReadTxn
+  readonly #names = { 'acl-policies': new Map<string, string | null>(), 'acl-roles': new Map<string, string | null>() }
+  readonly #indexes = new Map<string, Index>()
+
+  constructor(txn: ReadTxn) {
+    this.#txn = txn
+  }
+
+  token(token: AclToken): AclToken {
+    const Policies = this.current('acl-policies', token.Policies)
+    const Roles = this.current('acl-roles', token.Roles)
+    return Policies === token.Policies && Roles === token.Roles ? token : { ...token, Policies, Roles }
+  }
+
+  current(table: LinkTable, links: AclLink[] | null): AclLink[] | null {
+    if (links === null || links.every(({ ID, Name }) => this.#nameOf(table, ID) === Name)) return links
+    return links.flatMap(({ ID }) => {
+      const Name = this.#nameOf(table, ID)
+      return Name === null ? [] : [{ ID, Name }]
+    })
+  }
+
+  /** The index of the last change to the links of a token or role, which its own table's index misses. */
+  index({ Policies, Roles }: Owner): Index {
+    return Math.max(this.#indexOf(Policies), this.#indexOf(Roles))
+  }
+
+  #indexOf(links: AclLink[] | null | undefined): Index {
+    let highest = 0
+    for (const { ID } of links ?? []) {
+      let index = this.#indexes.get(ID)
+      if (index === undefined) {
+        index = readIndex(this.#txn, 'ACL link', ID)
+        this.#indexes.set(ID, index)
+      }
+      highest = Math.max(highest, index)
+    }
+    return highest
+  }
+
+  #nameOf(table: LinkTable, id: string): string | null {
+    let name = this.#names[table].get(id)
+    if (name === undefined) {
+      name = this.#txn.get(table, fold(id))?.Name ?? null
+      this.#names[table].set(id, name)
+    }
+    return name
+  }
 }
 
 export function tokenWithCurrentLinks(txn: ReadTxn, token: AclToken): AclToken {
-  const Policies = currentLinks(txn, 'acl-policies', token.Policies)
-  const Roles = currentLinks(txn, 'acl-roles', token.Roles)
-  return Policies === token.Policies && Roles === token.Roles ? token : { ...token, Policies, Roles }
+  return new LinkReader(txn).token(token)
 }
 
 export function roleWithCurrentLinks(txn: ReadTxn, role: AclRole): AclRole {
-  const Policies = currentLinks(txn, 'acl-policies', role.Policies)
+  const Policies = new LinkReader(txn).current('acl-policies', role.Policies)
   return Policies === role.Policies ? role : { ...role, Policies }
 }
 
-/** The index of the last change to the links of these tokens or roles, which their own table's index misses. */
-export function linksIndex(
-  txn: ReadTxn,
-  owners: Iterable<Pick<AclToken, 'Policies'> & Partial<Pick<AclToken, 'Roles'>>>,
-): Index {
+/** The highest `LinkReader.index` of these tokens or roles. */
+export function linksIndex(txn: ReadTxn, owners: Iterable<Owner>): Index {
+  const links = new LinkReader(txn)
   let index = 0
-  for (const { Policies, Roles } of owners) {
-    for (const { ID } of [...(Policies ?? []), ...(Roles ?? [])])
-      index = Math.max(index, readIndex(txn, 'ACL link', ID))
-  }
+  for (const owner of owners) index = Math.max(index, links.index(owner))
   return index
 }
 
