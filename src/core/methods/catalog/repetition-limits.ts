@@ -26,7 +26,13 @@ import { ChainBudget, ChainTooLarge } from '../../discovery-chain/chain-budget.t
 import { checkChainInSteps } from '../../discovery-chain/discovery-chain.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
 import { checkKey, fold, nodeKey, nodePrefix, nodeServicePrefix, serviceKey } from '../../store/engine/tables.ts'
-import { CHAIN_KINDS, chainEntries, entriesOf, validationRequest } from '../../store/mesh/chain-entries.ts'
+import {
+  CHAIN_KINDS,
+  chainEntries,
+  entriesOf,
+  isPlainChain,
+  validationRequest,
+} from '../../store/mesh/chain-entries.ts'
 import { dependentsOf } from '../../store/mesh/config-index.ts'
 import type { Store } from '../../store/store.ts'
 import { refused } from '../errors.ts'
@@ -215,7 +221,7 @@ export function* limitChains(
   for (const service of state.read((txn) => (Kind === 'proxy-defaults' ? all(txn) : [...dependentsOf(txn, Name)]))) {
     yield
     const entries = state.read((txn) => chainEntries(txn, service, { kind: Kind, name: Name, next }))
-    if (entries.routers.size + entries.splitters.size + entries.resolvers.size === 0) continue
+    if (isPlainChain(entries)) continue
     budget.start(service)
     try {
       yield* checkChainInSteps({ ...validationRequest(service), keepsNesting: false }, entries, budget)

@@ -28,7 +28,7 @@ import type { Authorizer, Resource } from '../../acl/authorizer.ts'
 import { trackVisibility } from '../../acl/denial-tracker.ts'
 import { requireStoredPermission } from '../../acl/denied.ts'
 import { authorizeOverrides, entryOverrides } from '../../acl/envoy-overrides.ts'
-import { validateGlobalProtocol } from '../../discovery-chain/discovery-chain.ts'
+import { globalProtocol, validateGlobalProtocol } from '../../discovery-chain/discovery-chain.ts'
 import { compileFilter, filterSyntaxError, SERVICE_DEFAULTS_FIELDS } from '../../filter/filter.ts'
 import { deepEqual } from '../../store/catalog/same.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
@@ -233,6 +233,7 @@ function wildcardError({ Kind, Name }: ConfigEntry): string | undefined {
 function forValidation(txn: ReadTxn, entry: ConfigEntry, env: Env): ConfigEntry {
   if (entry.Kind !== 'proxy-defaults') return entry
   const complete = withProtocol(entry)
+  if (globalProtocol(entry) === '') return complete
   const problem = env.olderServer?.() === undefined ? graphError(txn, complete) : undefined
   if (problem === undefined) return complete
   const bare = { ...entry, Protocol: '' }

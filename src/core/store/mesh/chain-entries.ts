@@ -144,16 +144,24 @@ export function chainEntries(txn: ReadTxn, service: string, proposal?: Proposal)
 }
 
 /**
- * Skips compilation for services without a router, splitter or resolver, which are the majority. @throws ConsulError
- * refused
+ * Whether the chain is one target, the service itself, as for the majority. It can be neither invalid nor large, so
+ * validation need not compile it.
  */
+export function isPlainChain({ routers, splitters, resolvers }: ChainEntries): boolean {
+  if (routers.size + splitters.size > 0) return false
+  for (const { Redirect, Failover, Subsets, DefaultSubset, LoadBalancer } of resolvers.values())
+    if ((Redirect ?? Failover ?? Subsets ?? LoadBalancer) !== null || DefaultSubset !== '') return false
+  return true
+}
+
+/** @throws ConsulError refused */
 export function summarizeChain(service: string, entries: ChainEntries): ChainSummary {
   return drain(summarizeInSteps(service, entries))
 }
 
 export function* summarizeInSteps(service: string, entries: ChainEntries): Slices<ChainSummary> {
-  const { routers, splitters, resolvers, services, globalProxy } = entries
-  if (service !== '' && routers.size + splitters.size + resolvers.size === 0) {
+  const { services, globalProxy } = entries
+  if (service !== '' && isPlainChain(entries)) {
     const protocol = services.get(service)?.Protocol ?? globalProtocol(globalProxy)
     return { protocol: protocol.toLowerCase() || DEFAULT_PROTOCOL, top: 'resolver' }
   }
