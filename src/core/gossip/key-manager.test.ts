@@ -41,6 +41,15 @@ suite('pool-wide keyring operations', () => {
     })
   })
 
+  test('the query is sent at once, and not with the next gossip round', () => {
+    const { sim, all } = pool(2, { keys: [OLD] })
+    for (let sent = 1; sent <= 4; sent++) {
+      sim.inject(all[0]!, { kind: 'keys', ticket: sim.ticket(), operation: 'list', key: '', relayFactor: 0 })
+      sim.run(50)
+      assert.equal(all[0]!.effects.filter(({ kind }) => kind === 'keys').length, sent)
+    }
+  })
+
   test('each failing member is reported with its reason', () => {
     const { sim, all } = pool(3, { keys: [OLD] })
     all[1]!.keyring.install(NEW)

@@ -288,6 +288,11 @@ export class Memberlist implements MemberlistContext {
     })
   }
 
+  /** An extra round, for a broadcast whose responses a caller waits for. */
+  gossipNow(): void {
+    if (this.options.config.gossipIntervalMs > 0) this.#gossip()
+  }
+
   introduceTo(node: Node): void {
     this.sendTo(node, [this.claims.currentAlive()])
   }

@@ -252,7 +252,8 @@ export class Pool implements Serf, PoolParts {
         this.queries.respond(input.query, input.payload)
         return
       case 'keys':
-        return this.#keys.request(input, (outcome) => this.#out.push({ kind: 'keys', ticket: input.ticket, outcome }))
+        this.#keys.request(input, (outcome) => this.#out.push({ kind: 'keys', ticket: input.ticket, outcome }))
+        return this.list.gossipNow()
       case 'set-tags':
         return this.#setTags(input.ticket, withRestartingTag(input.tags, RESTARTING_TAG in this.own.tags))
       case 'set-unsynced-tag':

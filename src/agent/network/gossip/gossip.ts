@@ -114,6 +114,7 @@ export class GossipPool {
   readonly #driven: Driven<SerfInput>
   readonly #waiting = new Map<number, Waiter>()
   readonly #keyRequests = new Map<number, (outcome: KeyOutcome) => void>()
+  #keysSaved: Promise<void> | undefined
   #pings: Pings | undefined
   /** After a restart, until `resume`: the previous program's members, and the streams that have arrived. */
   #held: { state: PushPull; streams: Conn[] } | undefined
@@ -292,12 +293,15 @@ export class GossipPool {
   }
 
   /** Changes or lists the keys of all members. */
-  keys(params: KeyRequestParams): Promise<KeyOutcome> {
-    return new Promise((done) => {
+  async keys(params: KeyRequestParams): Promise<KeyOutcome> {
+    const outcome = await new Promise<KeyOutcome>((done) => {
       const ticket = this.#nextId++
       this.#keyRequests.set(ticket, done)
       this.#driven.send({ kind: 'keys', ticket, ...params })
     })
+    // The others may respond before this agent has written its own keyring file.
+    if (params.operation !== 'list') await this.#keysSaved
+    return outcome
   }
 
   /** Tries the members known before a restart until one responds. */
@@ -400,7 +404,7 @@ export class GossipPool {
         this.#keyRequests.delete(effect.ticket)
         return
       case 'keys-changed':
-        this.#deps.keyring.save(this.#options.keyring.keys).catch((error: unknown) => {
+        this.#keysSaved = this.#deps.keyring.save(this.#options.keyring.keys).catch((error: unknown) => {
           this.#logs.serf.error('serf: Failed to write keyring file', { error: messageOf(error) })
         })
         return
