@@ -101,8 +101,11 @@ export function makeLeafSigner({
     if (msOf(root.NotAfter) < host.date()) throw new ConsulError('refused', 'root expired')
     if ((await intermediateExpiry(root)) < host.date()) throw new ConsulError('refused', 'intermediate expired')
     return limiter.run(settingsOf(configuration), async () => {
-      const leaf = await activeProvider.signLeaf(request, granted)
-      const index = await rows.propose({ type: 'ConnectCALeaf', body: { Op: 'increment-index' } })
+      // The built-in provider logs a serial number first, and the two entries then share one write to the disk.
+      const [leaf, index] = await Promise.all([
+        activeProvider.signLeaf(request, granted),
+        rows.propose({ type: 'ConnectCALeaf', body: { Op: 'increment-index' } }),
+      ])
       const uri = granted.find(({ type }) => type === 'url')!.value
       return issued(leaf, (await rootAbove(leaf)) ?? root, id, uri, index)
     })
