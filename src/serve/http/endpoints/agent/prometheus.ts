@@ -21,25 +21,27 @@ export function* prometheusText(
   collected: readonly CollectedGauges[],
   authorizer: Authorizer,
 ): Generator<string> {
-  yield* formatSeries(list, ({ name }) => name)
+  // Each chunk costs a write to the socket and a tick, so the ends of the parts are not sent alone.
+  let text = yield* formatSeries('', list, ({ name }) => name)
   // Also write gauges without the host name prefix, which dashboards query. Consul lists those but never sets them.
   const hosted = list.filter(
     ({ kind, name, nameWithoutHost, help }) => kind === 'gauge' && help !== '' && name !== nameWithoutHost,
   )
-  yield* formatSeries(hosted, ({ nameWithoutHost }) => nameWithoutHost)
-  for (const gauges of collected) yield* formatCollected(gauges, authorizer)
-  yield processText()
+  text = yield* formatSeries(text, hosted, ({ nameWithoutHost }) => nameWithoutHost)
+  for (const gauges of collected) text = yield* formatCollected(text, gauges, authorizer)
+  yield text + processText()
 }
 
 /** The text after the name for each value of a batch, kept until the batch changes. */
 const lineEnds = new WeakMap<readonly GaugeValue[], string[]>()
 
-function* formatCollected(gauges: CollectedGauges, authorizer: Authorizer): Generator<string> {
+/** @returns the text that it has not yielded, which may start with `before` */
+function* formatCollected(before: string, gauges: CollectedGauges, authorizer: Authorizer): Generator<string, string> {
   const name = metricName(gauges.name)
   const mayRead = ({ service, node }: GaugeValue) =>
     (service === undefined || authorizer.allowed('service', 'read', service)) &&
     (node === undefined || authorizer.allowed('node', 'read', node))
-  let text = `# HELP ${name} ${gauges.help}\n# TYPE ${name} gauge\n`
+  let text = `${before}# HELP ${name} ${gauges.help}\n# TYPE ${name} gauge\n`
   let work = 0
   for (const batch of gauges.batches) {
     const ends = lineEnds.get(batch) ?? batch.map(lineEnd)
@@ -56,7 +58,7 @@ function* formatCollected(gauges: CollectedGauges, authorizer: Authorizer): Gene
     yield text
     text = ''
   }
-  yield text
+  return text
 }
 
 function lineEnd({ labels, value }: GaugeValue): string {
@@ -109,8 +111,13 @@ function* familiesOf(
   return families
 }
 
-function* formatSeries(list: readonly Series[], nameOf: (series: Series) => string): Generator<string> {
-  let text = ''
+/** @returns as `formatCollected` */
+function* formatSeries(
+  before: string,
+  list: readonly Series[],
+  nameOf: (series: Series) => string,
+): Generator<string, string> {
+  let text = before
   let work = 0
   for (const [name, family] of yield* familiesOf(list, nameOf)) {
     const { help, kind } = family.values().next().value!.series
@@ -125,7 +132,7 @@ function* formatSeries(list: readonly Series[], nameOf: (series: Series) => stri
       text = ''
     }
   }
-  yield text
+  return text
 }
 
 /** @param labels as text */
