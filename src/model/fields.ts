@@ -179,15 +179,21 @@ export function withJsonOrder<S extends AnyStruct>(shape: S, names: readonly (ke
   return { ...shape, jsonOrder: names }
 }
 
+/** Bounded by the names in the field tables. */
+const hclNames = new Map<string, string>()
+
 /** The name of a field in HCL: `TLSMinVersion` is `tls_min_version`. */
 export function hclName(name: string, field: Field): string {
-  return (
-    field.alias ??
-    name
+  if (field.alias !== undefined) return field.alias
+  let snakeCase = hclNames.get(name)
+  if (snakeCase === undefined) {
+    snakeCase = name
       .replace(/([a-z])([A-Z0-9])/g, '$1_$2')
       .replace(/([A-Z])([A-Z][a-z])/g, '$1_$2')
       .toLowerCase()
-  )
+    hclNames.set(name, snakeCase)
+  }
+  return snakeCase
 }
 
 const ZEROS: Record<ScalarKind, unknown> = {

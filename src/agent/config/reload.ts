@@ -39,19 +39,20 @@ export interface Reloads {
 
 /** @param reread loads the configuration and throws if it is invalid; undefined if it cannot be reloaded */
 export function makeReloads(log: Log, reread: Reread | undefined): Reloads {
-  const handlers: Handler<RuntimeConfig>[] = []
+  const handlers: ((config: RuntimeConfig, reloadable: ReloadableConfig) => void | Promise<void>)[] = []
   let last: Promise<void> = Promise.resolve()
 
   async function reload(): Promise<void> {
     if (reread === undefined) throw new ConsulError('refused', "this agent's configuration cannot be reloaded")
     const fresh = await readAgain(reread)
-    for (const handler of handlers) await handler(fresh)
+    const reloadable = reloadablePart(fresh)
+    for (const handler of handlers) await handler(fresh, reloadable)
     log.debug('configuration reloaded', { services: fresh.services.length, checks: fresh.checks.length })
   }
 
   return {
-    onReload: (handler) => handlers.push((config) => handler(reloadablePart(config))),
-    onReread: (handler) => handlers.push(handler),
+    onReload: (handler) => handlers.push((_, reloadable) => handler(reloadable)),
+    onReread: (handler) => handlers.push((config) => handler(config)),
     reload() {
       last = last.then(reload, reload)
       return last

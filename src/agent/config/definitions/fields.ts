@@ -57,15 +57,18 @@ export function fromSettings<F extends FieldTable>(
   report: Report,
   overrides: Partial<Values<F>> = {},
 ): Values<F> {
-  const entries = Object.entries(fields).flatMap(([name, field]) => {
+  const entries: [string, unknown][] = []
+  for (const name in fields) {
+    const field = fields[name]!
     const key = hclName(name, field)
-    const value =
-      name in overrides
-        ? (overrides as Record<string, unknown>)[name]
-        : fromSetting(field, settings[key], { ...report, path: `${report.path}.${key}` })
-    return field.sparse && (settings[key] === undefined || !value) ? [] : [[name, value]]
-  })
-  return Object.fromEntries(entries)
+    const setting = settings[key]
+    let value: unknown
+    if (name in overrides) value = (overrides as Record<string, unknown>)[name]
+    else if (setting === undefined) value = zeroOf(field)
+    else value = fromSetting(field, setting, { ...report, path: `${report.path}.${key}` })
+    if (!field.sparse || (setting !== undefined && value)) entries.push([name, value])
+  }
+  return Object.fromEntries(entries) as Values<F>
 }
 
 function fromSetting(field: Field, setting: Setting | undefined, report: Report): unknown {
