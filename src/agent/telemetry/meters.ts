@@ -44,7 +44,6 @@ const CALL_NAMES: Partial<Record<Method, string>> = {
 /** Metric names of the timed read methods. The time of a blocking query includes its wait. */
 const READ_NAMES: Partial<Record<Method, string>> = {
   'Txn.Read': 'txn.read',
-  'Peering.TrustBundleListByService': 'trust-bundles',
   'PreparedQuery.Execute': 'prepared-query.execute',
   'PreparedQuery.ExecuteRemote': 'prepared-query.execute_remote',
   'PreparedQuery.Explain': 'prepared-query.explain',
@@ -203,6 +202,7 @@ const CACHE_NAMES: Record<CachedMethod, string> = {
   'DiscoveryChain.Get': 'compiled-discovery-chain',
   'Health.ServiceNodes': 'health-services',
   'Intention.Match': 'intention-match',
+  'Peering.TrustBundleListByService': 'trust-bundles',
   'PreparedQuery.Execute': 'prepared-query',
 }
 

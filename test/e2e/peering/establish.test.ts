@@ -166,7 +166,8 @@ suite('establishing a peering', () => {
     const { AccessorID, SecretID: token } = await east.consul.acl.tokens.create({
       ServiceIdentities: [{ ServiceName: 'db' }],
     })
-    const request = { Target: 'db', ClientCertURI: `spiffe://${TrustDomain}/ns/default/dc/west/svc/web` }
+    const ClientCertURI = `spiffe://${TrustDomain}/ns/default/dc/west/svc/web`
+    const request = { Target: 'db', ClientCertURI, ClientCertSerial: '' }
     const authorize = () => east.consul.connect.authorize(request, { token })
     const untilAuthorized = (expected: boolean) =>
       until(`authorized is ${expected}`, async () => (await authorize()).Authorized === expected)
