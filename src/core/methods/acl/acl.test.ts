@@ -7,7 +7,7 @@ import { msOf, ZERO_TIME } from '../../../model/time.ts'
 import { allowAll } from '../../acl/authorizer.ts'
 import { makeCompiler } from '../../acl/compile.ts'
 import { normalizeServiceIdentities } from './grants.ts'
-import { tokenReadMethods } from './token.ts'
+import { aclTokenMethods, tokenReadMethods } from './token.ts'
 
 const NO_LINKS = { Policies: null, Roles: null, ServiceIdentities: null, NodeIdentities: null, Hash: null }
 const INDEXES = { CreateIndex: 0, ModifyIndex: 0 }
@@ -151,6 +151,29 @@ suite('tokens and policies', () => {
     Object.defineProperty(env, 'now', { get: () => now++ })
     const { CreateTime, ExpirationTime } = call('ACL.TokenSet', { ACLToken: { ...TOKEN, ExpirationTTL: 60e9 } })
     assert.equal(msOf(ExpirationTime!) - msOf(CreateTime), 60_000)
+  })
+
+  test("the tokens of a policy are listed without a scan, and follow their tokens' changes", (t) => {
+    const { call, store } = makeCluster()
+    const [a, b] = ['a', 'b'].map((Name) => call('ACL.PolicySet', { Policy: { ...POLICY, Name, Rules: '' } }))
+    const set = (Description: string, Policies: AclPolicy[], AccessorID = '') =>
+      call('ACL.TokenSet', { ACLToken: { ...TOKEN, AccessorID, Description, Policies } }).AccessorID
+    const listed = ({ ID }: AclPolicy) =>
+      store.read((txn) => {
+        const { mock } = t.mock.method(txn, 'prefix')
+        const args = { IncludeLocal: true, IncludeGlobal: true, Policy: ID.toUpperCase() }
+        const { Tokens } = aclTokenMethods['ACL.TokenList'].run(txn, args, allowAll)
+        assert.equal(mock.callCount(), 0)
+        mock.restore()
+        return Tokens!.map(({ Description }) => Description).sort()
+      })
+    const [one, both] = [set('one', [a!]), set('both', [a!, b!])]
+    assert.deepEqual([listed(a!), listed(b!)], [['both', 'one'], ['both']])
+    set('moved', [b!], one)
+    set('renamed', [a!, b!], both)
+    assert.deepEqual([listed(a!), listed(b!)], [['renamed'], ['moved', 'renamed']])
+    call('ACL.TokenDelete', { TokenID: both })
+    assert.deepEqual([listed(a!), listed(b!)], [[], ['moved']])
   })
 
   test('expired tokens are not returned, even before they are deleted', () => {

@@ -35,7 +35,7 @@ import {
   tokenWithCurrentLinks,
 } from '../../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { fold } from '../../store/engine/tables.ts'
+import { authMethodTokensPrefix, fold, linkedTokensPrefix } from '../../store/engine/tables.ts'
 import type { Store } from '../../store/store.ts'
 import { refused, requireFeature, requirePermission } from '../errors.ts'
 import { tokenUse } from '../feature-uses.ts'
@@ -48,8 +48,6 @@ import { delegatedToken, hasAclAccess, reachableToken, requireTokenAccess, token
 const RESERVED = '00000000-0000-0000-0000-0000000000'
 /** The work of hashing a synthetic policy. */
 const HASH_UNITS = 32
-const LOWER_CASE_BIT = 0x20
-const COMPARISONS_PER_UNIT = 24
 /** Replaces the secret for callers that have `acl:read` but not `acl:write`. */
 export const HIDDEN = '<hidden>'
 
@@ -155,22 +153,25 @@ function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
     const Tokens: AclTokenListed[] = []
     const slice = new SliceCounter()
     const links = new LinkReader(txn)
-    for (const token of txn.prefix('acl-tokens', '')) {
+    for (const token of seesAll ? candidates(txn, args) : txn.prefix('acl-tokens', '')) {
       // Reach comes first, since the report of hidden rows must not depend on the filter.
-      const isListed = mayRead(token) && matches(token) && !isExpired(token, date)
-      if (isListed) {
+      if (mayRead(token) && matches(token) && !isExpired(token, date)) {
         Tokens.push(tokenListEntry(links.token(token), showSecrets))
         Index = Math.max(Index, links.index(token))
       }
-      if (slice.full(isListed || !seesAll ? 1 : unitsOfSkipping(token))) yield
+      if (slice.full()) yield
     }
     return { Index, Tokens }
   })
 }
 
-/** A filter only compares the names in one of a token's lists. */
-const unitsOfSkipping = ({ Policies, Roles, ServiceIdentities }: AclToken) =>
-  (1 + (Policies?.length ?? 0) + (Roles?.length ?? 0) + (ServiceIdentities?.length ?? 0)) / COMPARISONS_PER_UNIT
+/** The tokens that may pass the filter, in the order of their table. */
+function candidates(txn: ReadTxn, { Policy, Role, AuthMethod }: AclTokenListRequest): Iterable<AclToken> {
+  const link = Policy || Role
+  if (link) return txn.by('acl-tokens-by-link', linkedTokensPrefix(link))
+  if (AuthMethod) return txn.by('acl-tokens-by-auth-method', authMethodTokensPrefix(AuthMethod))
+  return txn.prefix('acl-tokens', '')
+}
 
 /** Renaming or deleting a role or a policy can change which tokens a delegate reaches. */
 const reachIndex = (txn: ReadTxn) => Math.max(txn.tableIndex('acl-roles'), txn.tableIndex('acl-policies'))
@@ -377,10 +378,7 @@ function filterOf(args: AclTokenListRequest): (token: AclToken) => boolean {
     throw refused('can only filter by one of policy, role, serviceName, or methodName at a time')
   }
   for (const id of [Policy, Role]) if (id !== '') vetId('token', id)
-  const linked = fold(Policy || Role)
-  // A UUID is ASCII. Its first character rules out most links, with less work than folding them.
-  const first = linked.charCodeAt(0) | LOWER_CASE_BIT
-  const isLinked = ({ ID }: { ID: string }) => (ID.charCodeAt(0) | LOWER_CASE_BIT) === first && fold(ID) === linked
+  const has = (links: { ID: string }[] | null, id: string) => links?.some(({ ID }) => fold(ID) === fold(id)) === true
   const serves = ({ ServiceIdentities, TemplatedPolicies }: AclToken) =>
     ServiceIdentities?.some((each) => fold(each.ServiceName) === fold(ServiceName)) === true ||
     TemplatedPolicies?.some(
@@ -388,8 +386,8 @@ function filterOf(args: AclTokenListRequest): (token: AclToken) => boolean {
     ) === true
   return (token) =>
     (IncludeLocal === IncludeGlobal || token.Local === IncludeLocal) &&
-    (Policy === '' || token.Policies?.some(isLinked) === true) &&
-    (Role === '' || token.Roles?.some(isLinked) === true) &&
+    (Policy === '' || has(token.Policies, Policy)) &&
+    (Role === '' || has(token.Roles, Role)) &&
     (AuthMethod === '' || token.AuthMethod === AuthMethod) &&
     (ServiceName === '' || serves(token))
 }

@@ -158,6 +158,7 @@ class Writer extends Reader<History> implements WriteTxn {
         const oldKey = index.key(before)
         if (oldKey !== undefined) this.indexMaps[index.name].delete(oldKey)
       }
+      this.relist(table, before, undefined)
       changes?.push({ table, key, before, after: undefined })
     })
   }
@@ -208,7 +209,16 @@ class Writer extends Reader<History> implements WriteTxn {
       if (oldKey !== undefined && oldKey !== newKey) map.delete(oldKey)
       if (newKey !== undefined) map.set(newKey, rows.copies ? rows.get(key)! : row)
     }
+    this.relist(table, before, row)
     return before
+  }
+
+  private relist<T extends TableName>(table: T, before: Tables[T] | undefined, after: Tables[T] | undefined): void {
+    const index = TABLES[table].listIndex
+    if (index === undefined) return
+    const map = this.indexMaps[index.name] as unknown as RowMap<Tables[T]>
+    if (before !== undefined) for (const key of index.keys(before)) map.delete(key)
+    if (after !== undefined) for (const key of index.keys(after)) map.set(key, after)
   }
 
   private intern<T extends TableName>(table: T, row: Tables[T]): Tables[T] {
@@ -228,6 +238,7 @@ class Writer extends Reader<History> implements WriteTxn {
       const oldKey = index.key(before)
       if (oldKey !== undefined) this.indexMaps[index.name].delete(oldKey)
     }
+    this.relist(table, before, undefined)
     return before
   }
 }

@@ -135,6 +135,8 @@ export interface Indexes {
   'acl-tokens-by-accessor': 'acl-tokens'
   /** auth method name \0 secret id, of tokens issued by one */
   'acl-tokens-by-auth-method': 'acl-tokens'
+  /** start of a policy's or role's id \0 secret id, for each link of a token */
+  'acl-tokens-by-link': 'acl-tokens'
   /** name \0 id */
   'acl-policies-by-name': 'acl-policies'
   /** name \0 id */

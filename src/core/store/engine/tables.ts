@@ -21,6 +21,8 @@ export interface IndexSpec<T extends TableName> {
 export interface TableSpec<T extends TableName> {
   key(row: Tables[T]): string
   indexes: readonly IndexSpec<T>[]
+  /** An index in which a row has any number of keys. They end in its primary key too. */
+  listIndex?: { name: IndexName; keys(row: Tables[T]): string[] }
 }
 
 export { fold }
@@ -100,6 +102,14 @@ function intentionKey(row: Intention): string {
 /** Prefix of the rows with this name or accessor ID in the ACL tables' secondary indexes. */
 export function aclNamePrefix(name: string): string {
   return `${fold(name)}\0`
+}
+
+/** The start of an ID is random enough, and takes less memory than all of it. */
+const LINK_ID_CHARS = 8
+
+/** Prefix in `acl-tokens-by-link`. It may match tokens that link only to other policies or roles. */
+export function linkedTokensPrefix(id: string): string {
+  return `${fold(id).slice(0, LINK_ID_CHARS)}\0`
 }
 
 /** Prefix in `acl-tokens-by-auth-method`. */
@@ -367,6 +377,11 @@ export const TABLES: { [T in TableName]: TableSpec<T> } = {
           row.AuthMethod === '' ? undefined : `${authMethodTokensPrefix(row.AuthMethod)}${exactKey(row.SecretID)}`,
       },
     ],
+    listIndex: {
+      name: 'acl-tokens-by-link',
+      keys: ({ Policies, Roles, SecretID }) =>
+        [...(Policies ?? []), ...(Roles ?? [])].map(({ ID }) => linkedTokensPrefix(ID) + exactKey(SecretID)),
+    },
   },
   'acl-policies': {
     key: (row) => fold(row.ID),
@@ -415,6 +430,7 @@ export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'peerings-by-name': 'peerings',
   'acl-tokens-by-accessor': 'acl-tokens',
   'acl-tokens-by-auth-method': 'acl-tokens',
+  'acl-tokens-by-link': 'acl-tokens',
   'acl-policies-by-name': 'acl-policies',
   'acl-roles-by-name': 'acl-roles',
   'kvs-by-session': 'kvs',
