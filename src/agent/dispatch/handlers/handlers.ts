@@ -31,7 +31,6 @@ import { confirmLeadership } from '../writes/confirm-leadership.ts'
 import { bootstrapHandlers } from './bootstrap-handlers.ts'
 import { caHandlers, type LeaderCa } from './ca-handlers.ts'
 import { skipEntryHandlers } from './entry-steps.ts'
-import { keyringOperation } from './keyring-handlers.ts'
 import { operatorHandlers } from './operator.ts'
 import { renewalBatchHandler } from './renewal-batch.ts'
 import type { Snapshots } from './snapshots.ts'
@@ -80,6 +79,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
   const log = host.log.named('server')
   const members = pools.lanServers
   const gossipPools = pools.wan === undefined ? [pools.lan.serf] : [pools.lan.serf, pools.wan.serf]
+  const loadKeyring = lazyModule(() => import('./keyring-handlers.ts'))
   const loadDenials = lazyModule(() => import('../top/cluster-denials.ts'))
   const topDeps = {
     host,
@@ -124,6 +124,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     },
     async 'Internal.KeyringOperation'(args) {
       const keyringDeps = { datacenter, pools, datacenters: () => forwarding.router.datacenters(), call }
+      const { keyringOperation } = await loadKeyring()
       return keyringOperation(keyringDeps, args, await authorize(args.Token))
     },
     async 'Coordinate.Update'(args) {

@@ -9,7 +9,6 @@ import { backups } from './backups.ts'
 import { ENROLLMENT_ENDPOINTS } from './enrollment.ts'
 import { featureGate, featureGates } from './feature-gates.ts'
 import { federation } from './federation.ts'
-import { keyring } from './keyring.ts'
 import { raftConfiguration, raftPeer, rpcMethods, skipEntry, transferLeader, usage } from './operator.ts'
 import { compareReplicas, rebuildReplica, replicas } from './replicas.ts'
 import { snapshot } from './snapshot.ts'
@@ -73,7 +72,7 @@ export const OPERATOR_ENDPOINTS: readonly Endpoint[] = [
   ...ENROLLMENT_ENDPOINTS,
   {
     path: '/v1/operator/keyring',
-    handler: keyring,
+    handler: async (exchange) => (await import('./keyring.ts')).keyring(exchange),
     bodyLimit: SMALL_BODY,
     methods: {
       GET: {
