@@ -34,6 +34,8 @@ const DNS_NAME_CHARS_MAX = 253
 export type ReadSubject =
   /** An instance or check has left the service. */
   | 'service'
+  /** The same for any service. Its name is "". */
+  | 'any service'
   /** An instance or check has left the service kind. */
   | 'kind'
   /** A proxy or native instance has joined or left the service's mesh endpoints. */
@@ -208,8 +210,8 @@ function ofInstance(
   const [from, to] = [before && destinationOf(before.Service), after && destinationOf(after.Service)]
   const isRenamed = before !== undefined && after !== undefined && before.Service.Service !== after.Service.Service
   if (from !== to) for (const name of [from, to]) if (name !== undefined) keys.push(keyOf('endpoints', name))
-  if (isRenamed) keys.push(keyOf('service', before.Service.Service))
-  if (after?.Service.Service.includes('\0')) keys.push(keyOf('service', nameStem(after.Service.Service)))
+  if (isRenamed) pushAll(keys, serviceKeys(before.Service.Service))
+  if (after?.Service.Service.includes('\0')) pushAll(keys, serviceKeys(nameStem(after.Service.Service)))
   if (to?.includes('\0')) keys.push(keyOf('endpoints', nameStem(to)))
   const isOtherKind = before !== undefined && after !== undefined && before.Service.Kind !== after.Service.Kind
   if (isOtherKind) keys.push(keyOf('kind', before.Service.Kind))
@@ -265,9 +267,11 @@ function ofFormerOwners(
       : [txn.get('services', serviceKey(before.Node, before.ServiceID))]
   return owners.flatMap((row) => {
     if (row === undefined || (after === undefined && row.Service.Service === before.ServiceName)) return []
-    return [keyOf('service', row.Service.Service), keyOf('kind', row.Service.Kind)]
+    return [...serviceKeys(row.Service.Service), keyOf('kind', row.Service.Kind)]
   })
 }
+
+const serviceKeys = (name: string): string[] => [keyOf('service', name), keyOf('any service', '')]
 
 function keyOf(subject: ReadSubject, name: string): string {
   return String(hashKey(`${subject}\0${fold(name)}`) & (ROWS_MAX - 1))

@@ -17,9 +17,9 @@ const ofServices = new PerService(function* (txn, name, slice) {
   return { services: [...services.values()], checks: [...checks.values()] }
 })
 
-/** By the `nodes` row of the index table, which every change of a node replaces, and which no restored state has. */
-const ofNodes = new WeakMap<object, { checksIndex: Index; nodes: HealthSummary[] | null; checks: HealthSummary[] }>()
-/** The same for the whole result, by the `checks` row. */
+/** Held by the row of the first node, so that no restored state finds it. */
+const ofNodes = new WeakMap<object, { index: Index; nodes: HealthSummary[] | null; checks: HealthSummary[] }>()
+/** Valid while no row of the index table that it names is replaced. Held by the row of the checks. */
 const overviews = new WeakMap<object, { nodes: unknown; services: unknown; summary: CatalogSummary }>()
 
 export function* catalogOverview(txn: ReadTxn): Slices<CatalogSummary> {
@@ -33,14 +33,14 @@ export function* catalogOverview(txn: ReadTxn): Slices<CatalogSummary> {
 }
 
 function* summarizeNodes(txn: ReadTxn, slice: SliceCounter) {
-  const version = txn.get('index', 'nodes')
-  const checksIndex = readIndex(txn, 'node checks', '')
-  const known = version && ofNodes.get(version)
-  if (known?.checksIndex === checksIndex) return known
+  const [first] = txn.prefix('nodes', '')
+  const index = Math.max(readIndex(txn, 'node count', ''), readIndex(txn, 'node checks', ''))
+  const known = first && ofNodes.get(first)
+  if (known?.index === index) return known
   const [nodes, checks]: [Tally, Tally] = [new Map(), new Map()]
   for (const { Node } of txn.prefix('nodes', '')) count(nodes, '', yield* countChecks(txn, checks, Node, '', slice))
-  const found = { checksIndex, nodes: sortedByName(nodes), checks: [...checks.values()] }
-  if (version !== undefined) ofNodes.set(version, found)
+  const found = { index, nodes: sortedByName(nodes), checks: [...checks.values()] }
+  if (first !== undefined) ofNodes.set(first, found)
   return found
 }
 

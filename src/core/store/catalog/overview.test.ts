@@ -131,6 +131,11 @@ suite('catalog statistics', () => {
     assert.deepEqual(counts(), [3, 0, 4, 'cpu', 1])
     register({ Service: { ...NO_SERVICE, ID: 'db', Service: 'db' } })
     assert.deepEqual(counts(), [3, 0, 5, 'cpu', 1])
+    register({ Service: { ...NO_SERVICE, ID: 'web', Service: 'db' } })
+    const { Services } = store.read((txn) => drain(catalogOverview(txn)))
+    assert.equal(Services!.find(({ Name }) => Name === 'web')!.Total, 1)
+    store.apply(++index, { type: 'Deregister', body: { Datacenter: 'dc1', Node: 'c' } })
+    assert.equal(counts()[0], 2)
   })
 
   test('the overview of an empty catalog is empty', () => {

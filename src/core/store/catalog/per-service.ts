@@ -14,7 +14,7 @@ import { peekReadIndex } from '../read-indexes.ts'
 import { serviceIndexKey } from './service-indexes.ts'
 
 /** Finding a name and checking its version. */
-const NAME_UNITS = 5
+const NAME_UNITS = 3
 
 interface Version {
   name: string
@@ -26,6 +26,8 @@ interface Entry<T> {
   value: T
   versions: Version[]
   endpoints: Index
+  /** The read index of any service at which the indexes in `versions` were last found unchanged. */
+  checkedAt?: Index | undefined
 }
 
 /** @param slice counts the rows of all services together */
@@ -50,8 +52,9 @@ export class PerService<T> {
   *all(txn: ReadTxn): Slices<Map<string, T>> {
     const values = new Map<string, T>()
     const slice = new SliceCounter()
+    const anyIndex = peekReadIndex(txn, 'any service', '')
     for (let name = nextName(txn); name !== undefined; name = nextName(txn, name)) {
-      values.set(fold(name), this.#known(txn, name, name)?.value ?? (yield* this.of(txn, name, name, slice)))
+      values.set(fold(name), this.#known(txn, name, name, anyIndex)?.value ?? (yield* this.of(txn, name, name, slice)))
       if (slice.full(NAME_UNITS)) yield
     }
     return values
@@ -75,14 +78,16 @@ export class PerService<T> {
     return value
   }
 
-  #known(txn: ReadTxn, name: string, holder: string): Entry<T> | undefined {
+  #known(txn: ReadTxn, name: string, holder: string, anyIndex?: Index): Entry<T> | undefined {
     const row = indexRow(txn, holder)
     const known = row && this.#entries.get(row)?.get(fold(name))
     if (known === undefined || known.endpoints !== this.#endpointsIndex(txn, name)) return undefined
+    const isChecked = anyIndex !== undefined && known.checkedAt === anyIndex
     for (const version of known.versions) {
       if (version.row !== row && version.row !== indexRow(txn, version.name)) return undefined
-      if (peekReadIndex(txn, 'service', version.name) !== version.index) return undefined
+      if (!isChecked && peekReadIndex(txn, 'service', version.name) !== version.index) return undefined
     }
+    known.checkedAt = anyIndex ?? known.checkedAt
     return known
   }
 
