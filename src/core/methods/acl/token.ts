@@ -27,9 +27,15 @@ import type { Authorizer } from '../../acl/authorizer.ts'
 import { collectPolicies } from '../../acl/grants.ts'
 import { withNormalizedTemplates } from '../../acl/templated.ts'
 import { tokenByAccessor } from '../../store/acl/acl.ts'
-import { linksIndex, roleWithCurrentLinks, tokenBySecret, tokenWithCurrentLinks } from '../../store/acl/acl-reads.ts'
+import {
+  LinkReader,
+  linksIndex,
+  roleWithCurrentLinks,
+  tokenBySecret,
+  tokenWithCurrentLinks,
+} from '../../store/acl/acl-reads.ts'
 import type { ReadTxn } from '../../store/engine/rows.ts'
-import { fold } from '../../store/engine/tables.ts'
+import { authMethodTokensPrefix, fold, linkedTokensPrefix } from '../../store/engine/tables.ts'
 import type { Store } from '../../store/store.ts'
 import { refused, requireFeature, requirePermission } from '../errors.ts'
 import { tokenUse } from '../feature-uses.ts'
@@ -146,16 +152,25 @@ function tokenList({ now }: TokenReadContext): Read<'ACL.TokenList'> {
     let Index = Math.max(txn.tableIndex('acl-tokens'), seesAll ? 0 : reachIndex(txn))
     const Tokens: AclTokenListed[] = []
     const slice = new SliceCounter()
-    for (const token of txn.prefix('acl-tokens', '')) {
+    const links = new LinkReader(txn)
+    for (const token of seesAll ? candidates(txn, args) : txn.prefix('acl-tokens', '')) {
       // Reach comes first, since the report of hidden rows must not depend on the filter.
       if (mayRead(token) && matches(token) && !isExpired(token, date)) {
-        Tokens.push(tokenListEntry(tokenWithCurrentLinks(txn, token), showSecrets))
-        Index = Math.max(Index, linksIndex(txn, [token]))
+        Tokens.push(tokenListEntry(links.token(token), showSecrets))
+        Index = Math.max(Index, links.index(token))
       }
       if (slice.full()) yield
     }
     return { Index, Tokens }
   })
+}
+
+/** The tokens that may pass the filter, in the order of their table. */
+function candidates(txn: ReadTxn, { Policy, Role, AuthMethod }: AclTokenListRequest): Iterable<AclToken> {
+  const link = Policy || Role
+  if (link) return txn.by('acl-tokens-by-link', linkedTokensPrefix(link))
+  if (AuthMethod) return txn.by('acl-tokens-by-auth-method', authMethodTokensPrefix(AuthMethod))
+  return txn.prefix('acl-tokens', '')
 }
 
 /** Renaming or deleting a role or a policy can change which tokens a delegate reaches. */

@@ -16,7 +16,7 @@ import { peekReadIndex } from '../read-indexes.ts'
 import { serviceIndexKey } from './service-indexes.ts'
 
 /** Finding a name and checking its version. */
-const NAME_UNITS = 5
+const NAME_UNITS = 3
 
 interface Version {
   name: string
@@ -28,6 +28,8 @@ interface Entry<T> {
   value: T
   versions: Version[]
   endpoints: Index
+  /** The read index of any service at which the indexes in `versions` were last found unchanged. */
+  checkedAt?: Index | undefined
 }
 
 /** @param slice counts the rows of all services together */
@@ -52,8 +54,9 @@ export class PerService<T> {
   *all(txn: ReadTxn): Slices<Map<string, T>> {
     const values = new Map<string, T>()
     const slice = new SliceCounter()
+    const anyIndex = peekReadIndex(txn, 'any service', '')
     for (let name = nextName(txn); name !== undefined; name = nextName(txn, name)) {
-      values.set(fold(name), yield* this.of(txn, name, name, slice))
+      values.set(fold(name), this.#known(txn, name, name, anyIndex)?.value ?? (yield* this.of(txn, name, name, slice)))
       if (slice.full(NAME_UNITS)) yield
     }
     return values
@@ -63,10 +66,10 @@ export class PerService<T> {
    * @param holder the service that holds the value: the service itself or, if it has no instances, one of its proxies
    */
   *of(txn: ReadTxn, name: string, holder: string, slice: SliceCounter): Slices<T> {
+    const known = this.#known(txn, name, holder)
+    if (known !== undefined) return known.value
     const row = indexRow(txn, holder)
-    const endpoints = this.#proxiesOf === undefined ? 0 : peekReadIndex(txn, 'endpoints', name)
-    const known = row && this.#entries.get(row)?.get(fold(name))
-    if (known?.endpoints === endpoints && known.versions.every((each) => isCurrent(txn, each))) return known.value
+    const endpoints = this.#endpointsIndex(txn, name)
     const value = yield* this.#compute(txn, name, slice)
     const proxies = (this.#proxiesOf?.(value) ?? []).map((proxy) => versionOf(txn, proxy))
     // A state that an early version wrote may lack the rows.
@@ -75,6 +78,23 @@ export class PerService<T> {
       this.#entries.set(row, (this.#entries.get(row) ?? new Map()).set(fold(name), entry))
     }
     return value
+  }
+
+  #known(txn: ReadTxn, name: string, holder: string, anyIndex?: Index): Entry<T> | undefined {
+    const row = indexRow(txn, holder)
+    const known = row && this.#entries.get(row)?.get(fold(name))
+    if (known === undefined || known.endpoints !== this.#endpointsIndex(txn, name)) return undefined
+    const isChecked = anyIndex !== undefined && known.checkedAt === anyIndex
+    for (const version of known.versions) {
+      if (version.row !== row && version.row !== indexRow(txn, version.name)) return undefined
+      if (!isChecked && peekReadIndex(txn, 'service', version.name) !== version.index) return undefined
+    }
+    known.checkedAt = anyIndex ?? known.checkedAt
+    return known
+  }
+
+  #endpointsIndex(txn: ReadTxn, name: string): Index {
+    return this.#proxiesOf === undefined ? 0 : peekReadIndex(txn, 'endpoints', name)
   }
 }
 
@@ -89,8 +109,9 @@ export function* serviceNames(txn: ReadTxn, slice: SliceCounter): Slices<Map<str
 }
 
 function nextName(txn: ReadTxn, previous?: string): string | undefined {
-  const [row] = txn.by('services-by-name', '', previous === undefined ? undefined : serviceNamePrefix(previous))
-  return row && nameStem(row.Service.Service)
+  const after = previous === undefined ? undefined : serviceNamePrefix(previous)
+  for (const row of txn.by('services-by-name', '', after)) return nameStem(row.Service.Service)
+  return undefined
 }
 
 /** Instances whose name continues after a \0 are read with this service, but have indexes of their own. */
@@ -105,8 +126,4 @@ function indexRow(txn: ReadTxn, name: string): object | undefined {
 
 function versionOf(txn: ReadTxn, name: string): Version {
   return { name, row: indexRow(txn, name), index: peekReadIndex(txn, 'service', name) }
-}
-
-function isCurrent(txn: ReadTxn, { name, row, index }: Version): boolean {
-  return indexRow(txn, name) === row && peekReadIndex(txn, 'service', name) === index
 }

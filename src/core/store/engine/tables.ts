@@ -21,6 +21,8 @@ export interface IndexSpec<T extends TableName> {
 export interface TableSpec<T extends TableName> {
   key(row: Tables[T]): string
   indexes: readonly IndexSpec<T>[]
+  /** An index in which a row has any number of keys. They end in its primary key too. */
+  listIndex?: { name: IndexName; keys(row: Tables[T]): string[] }
 }
 
 export { fold }
@@ -102,6 +104,14 @@ export function aclNamePrefix(name: string): string {
   return `${fold(name)}\0`
 }
 
+/** The start of an ID is random enough, and takes less memory than all of it. */
+const LINK_ID_CHARS = 8
+
+/** Prefix in `acl-tokens-by-link`. It may match tokens that link only to other policies or roles. */
+export function linkedTokensPrefix(id: string): string {
+  return `${fold(id).slice(0, LINK_ID_CHARS)}\0`
+}
+
 /** Prefix in `acl-tokens-by-auth-method`. */
 export function authMethodTokensPrefix(name: string): string {
   return `${fold(name)}\0`
@@ -166,6 +176,11 @@ export function nodeDomainPrefix(name: string): string {
 
 const reversedLabels = (name: string): string => fold(name).split('.').reverse().join('.')
 
+/** Prefix in `nodes-by-address` of the nodes whose address is spelled like this. */
+export function nodeAddressPrefix(address: string): string {
+  return `${exactKey(address)}\0`
+}
+
 /** Prefix of the one node with this id in `nodes-by-id`. */
 export function nodeIdPrefix(id: string): string {
   return `${fold(id)}\0`
@@ -197,6 +212,7 @@ const CATALOG: { [T in 'nodes' | 'services' | 'checks']: TableSpec<T> } = {
     key: (row) => fold(row.Node),
     indexes: [
       { name: 'nodes-by-id', key: (row) => (row.ID === '' ? undefined : `${fold(row.ID)}\0${fold(row.Node)}`) },
+      { name: 'nodes-by-address', key: (row) => nodeAddressPrefix(row.Address) + fold(row.Node) },
       { name: 'nodes-by-domain', key: (row) => (row.Node.includes('.') ? reversedLabels(row.Node) : undefined) },
     ],
   },
@@ -361,6 +377,11 @@ export const TABLES: { [T in TableName]: TableSpec<T> } = {
           row.AuthMethod === '' ? undefined : `${authMethodTokensPrefix(row.AuthMethod)}${exactKey(row.SecretID)}`,
       },
     ],
+    listIndex: {
+      name: 'acl-tokens-by-link',
+      keys: ({ Policies, Roles, SecretID }) =>
+        [...(Policies ?? []), ...(Roles ?? [])].map(({ ID }) => linkedTokensPrefix(ID) + exactKey(SecretID)),
+    },
   },
   'acl-policies': {
     key: (row) => fold(row.ID),
@@ -382,6 +403,7 @@ export const TABLE_NAMES = Object.keys(TABLES) as TableName[]
 /** The table of each index. */
 export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'nodes-by-id': 'nodes',
+  'nodes-by-address': 'nodes',
   'nodes-by-domain': 'nodes',
   'services-by-name': 'services',
   'checks-by-service': 'checks',
@@ -389,6 +411,7 @@ export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'checks-by-node-service': 'checks',
   'checks-by-status': 'checks',
   'imported-nodes-by-id': 'imported-nodes',
+  'imported-nodes-by-address': 'imported-nodes',
   'imported-nodes-by-domain': 'imported-nodes',
   'imported-services-by-name': 'imported-services',
   'imported-services-by-destination': 'imported-services',
@@ -407,6 +430,7 @@ export const INDEX_TABLES: { [I in IndexName]: Indexes[I] } = {
   'peerings-by-name': 'peerings',
   'acl-tokens-by-accessor': 'acl-tokens',
   'acl-tokens-by-auth-method': 'acl-tokens',
+  'acl-tokens-by-link': 'acl-tokens',
   'acl-policies-by-name': 'acl-policies',
   'acl-roles-by-name': 'acl-roles',
   'kvs-by-session': 'kvs',
