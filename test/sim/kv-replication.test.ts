@@ -1,7 +1,10 @@
 /** A declared prefix is copied to the secondary datacenters in whole states, and nothing that was acknowledged is lost. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { COPY_SET, headKey, INVENTORY_PREFIX } from '../../src/model/kv/inventory.ts'
 import type { KVSetAside } from '../../src/model/sites/kv-replication.ts'
+import { decodeInventories, secretPrefixesOf } from '../../src/tools/apply/core/inventory.ts'
+import type { Key } from '../../src/tools/apply/core/items.ts'
 import type { Machine } from './agents/machine.ts'
 import { inSites, type Keys, PREFIX, type Sites } from './kv-replication/sites.ts'
 
@@ -362,6 +365,31 @@ test('after a promotion, the former primary ends its locks and expiries, and set
     await sites.sleep(100_000)
     assert.deepEqual(await sites.keys(dc1), { 'config/a': '2', 'config/brief': 'stays', 'config/locked': 'held' })
     assert.deepEqual(await setAsideKeys(sites, dc1, entry!.File), ofFormer)
+  }))
+
+test('the marks of secret keys arrive with a copy, and outlast a promotion', () =>
+  inSites([1, 1], async (sites, dc1, dc2) => {
+    const head = (...SecretPrefixes: string[]) => JSON.stringify({ SecretPrefixes })
+    const marksIn = async (at: Machine) => {
+      const { Entries } = await at.call('KVS.List', { Key: `${INVENTORY_PREFIX}${COPY_SET}` })
+      const keys = (Entries ?? []).map(({ Key, Value }) => ({ name: Key, value: Value, stored: {} }) as Key)
+      return secretPrefixesOf(decodeInventories(keys)).sort()
+    }
+    await sites.put(dc1, { 'config/pin': '1', [headKey('a')]: head('other/'), [headKey('@pay')]: head('config/') })
+    await sites.declare()
+    await sites.reaches(dc2, 'current')
+    assert.equal((await dc2.call('KVS.List', { Key: INVENTORY_PREFIX })).Entries, null)
+    await sites.put(dc1, { [headKey('a')]: head('config/pin', 'other/') })
+    await sites.sleep(2500)
+    assert.deepEqual(await marksIn(dc2), ['config/pin'])
+    await dc2.handOver({ primary_datacenter: 'dc2' })
+    await sites.put(dc1, { [headKey('a')]: head() })
+    await dc1.handOver({ primary_datacenter: 'dc2' })
+    await sites.reaches(dc1, 'current')
+    assert.deepEqual([await marksIn(dc1), await marksIn(dc2)], [['config/pin'], ['config/pin']])
+    await sites.put(dc2, { [headKey('b')]: 'damaged' })
+    await sites.sleep(2500)
+    assert.deepEqual(await marksIn(dc1), ['config/', 'config/pin'])
   }))
 
 test('a promoted datacenter without a complete copy is no source', () =>

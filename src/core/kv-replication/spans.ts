@@ -14,7 +14,7 @@ const ENTRY_BYTES = 80
 const ENTRY_UNITS = 2
 
 /** A cryptographic hash function. */
-export type NewHash = () => { update(data: string | Uint8Array): unknown; digest(encoding: 'base64'): string }
+export type NewHash = () => { update(data: string | Uint8Array): unknown; digest(encoding: 'base64' | 'hex'): string }
 
 export const keySpan = (key: string): KeySpan => ({ From: key, To: after(key) })
 export const treeSpan = (prefix: string): KeySpan => ({ From: prefix, To: afterAll(prefix) })

@@ -126,6 +126,8 @@ export interface KVPullReply extends SourcePosition {
   Digests: SpanDigest[]
   /** With `Digests`: the last positions of the epochs from which this one descends. */
   Ancestors: SourcePosition[]
+  /** The prefixes of the keys that `consul apply` has marked as secret. */
+  Secrets: string[]
 }
 
 export interface IndexedKVReplications extends QueryMeta {

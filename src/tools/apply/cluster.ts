@@ -6,6 +6,7 @@ import type { KVPair } from '../../api/kv/kv.ts'
 import type { Transport } from '../../api/transport/client.ts'
 import { withDeadline } from '../../api/transport/timeouts.ts'
 import { pushAll } from '../../base/data/lists.ts'
+import { messageOf } from '../../base/message-of.ts'
 import { mapRequests } from '../../base/requests.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { agentClient } from '../../cli/client.ts'
@@ -16,9 +17,10 @@ import { errorOfResponse } from '../../cli/response-error.ts'
 import { type AgentSelf, Throttle, throttled } from '../../cli/throttle.ts'
 import { ANONYMOUS_TOKEN_ID } from '../../model/acl/acl.ts'
 import { CONFIG_KINDS } from '../../model/config-entries/config-entry.ts'
+import { INVENTORY_PREFIX, setPrefix } from '../../model/kv/inventory.ts'
 import { storedDefinition } from './core/definitions.ts'
 import type { Desired } from './core/desired.ts'
-import { decodeInventories, INVENTORY_PREFIX, NO_INVENTORY, secretPrefixesOf, setPrefix } from './core/inventory.ts'
+import { decodeInventories, NO_INVENTORY, secretPrefixesOf } from './core/inventory.ts'
 import {
   ACL_KINDS,
   type DeclarationKind,
@@ -162,18 +164,23 @@ export async function readInventories({ consul, lenient }: Cluster, set: string)
 }
 
 /**
- * Only the primary's sets say which copies in a secondary are secret. An older agent cannot say which keys are copies, and
- * none can once their declaration is removed. A secondary must also work while its primary is lost.
+ * A copy brings its marks into this datacenter's inventories, so these add only what was marked since it last followed.
+ * A secondary must also work while its primary is lost.
  */
-export async function readPrimarySecrets(cluster: Cluster, kinds: readonly Kind[]): Promise<string[]> {
-  if (!kinds.includes('key')) return []
+export async function readPrimarySecrets(
+  cluster: Cluster,
+  kinds: readonly Kind[],
+): Promise<{ secrets: string[]; failure?: string }> {
+  if (!kinds.includes('key')) return { secrets: [] }
   try {
     const datacenter = await otherPrimary(cluster)
-    if (datacenter === undefined) return []
+    if (datacenter === undefined) return { secrets: [] }
     const { value } = await cluster.lenient.kv.list(INVENTORY_PREFIX, { datacenter, timeoutMs: PRIMARY_MS })
-    return secretPrefixesOf(decodeInventories(value.map(keyOf), ''))
-  } catch {
-    return []
+    const secrets = secretPrefixesOf(decodeInventories(value.map(keyOf), ''))
+    // The primary takes such a token for the anonymous one, and does not say what it has left out.
+    return { secrets, ...(cluster.token?.Local && { failure: 'the token is local' }) }
+  } catch (error) {
+    return { secrets: [], failure: messageOf(error) }
   }
 }
 
@@ -203,7 +210,8 @@ export async function readLive(
       if (needed) throw new Refusal(`ACLs may hide ${kind} ${name}, which would look absent. The token needs ${needed}`)
     },
   )
-  return { ...recorded, ...sites, items: found, primarySecrets: await readPrimarySecrets(cluster, [...kinds]) }
+  const { secrets } = await readPrimarySecrets(cluster, [...kinds])
+  return { ...recorded, ...sites, items: found, primarySecrets: secrets }
 }
 
 /** The kinds of which teams have some objects each. */

@@ -6,13 +6,14 @@ import { messageOf } from '../../base/message-of.ts'
 import { counted } from '../../cli/kv/display.ts'
 import { withProgress } from '../../cli/progress.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
+import { COPY_SET, INVENTORY_PREFIX } from '../../model/kv/inventory.ts'
 import { type Cluster, openCluster, readInventories, readItems, readPrimarySecrets } from './cluster.ts'
 import { ignoredWarning } from './core/checkout.ts'
 import { overlaps, SET_NAME, SET_NAME_RULE, secretsError } from './core/desired.ts'
 import { exportOf } from './core/exported.ts'
-import { INVENTORY_PREFIX, secretPrefixesOf } from './core/inventory.ts'
+import { secretPrefixesOf } from './core/inventory.ts'
 import { ACL_KINDS, type DefinitionKind, FOLDERS, KINDS } from './core/items.ts'
-import { copiesWarning, isCopy } from './core/primary.ts'
+import { copiesWarning, isCopy, staleMarksWarning } from './core/primary.ts'
 import { Refusal } from './core/problems.ts'
 import { readSites } from './declarations.ts'
 import { requireEmpty, writeSet } from './disk.ts'
@@ -41,7 +42,6 @@ export async function exportTo(invocation: Invocation, flags: ExportFlags): Prom
   const marked = (flags['kv-secrets'] ?? []).map((prefix) => prefix.replace(/^\//, ''))
   const stray = secretsError(marked, prefixes)
   if (stray !== undefined) throw new Refusal(`-kv-secrets ${stray}`)
-  const recorded = await recordedSecrets(cluster, name, prefixes, flags, output)
 
   const read = () => readItems(consul, kinds, prefixes, () => true)
   const listed = await withProgress(io, () => 'Reading the cluster', read)
@@ -49,12 +49,15 @@ export async function exportTo(invocation: Invocation, flags: ExportFlags): Prom
   for (const kind of selected) {
     if (unsupported.has(kind)) throw new Refusal(`cannot export -${FOLDERS[kind]}: ${unsupported.get(kind)}`)
   }
-  // Only the primary's inventories say which of the copies are secret.
   const { stored = [], copies = [] } = Object.groupBy([...listed, ...declarations], (item) =>
     isCopy(item, primary) ? 'copies' : 'stored',
   )
   if (primary && copies.length > 0) output.warn(copiesWarning(copies, primary))
-  const inherited = (await readPrimarySecrets(cluster, kinds)).filter((secret) => overlaps(secret, prefixes))
+  // After the keys, since their marks are written before them.
+  const { recorded, hasCopies } = await recordedSecrets(cluster, name, prefixes, flags, output)
+  const { secrets, failure } = await readPrimarySecrets(cluster, kinds)
+  if (failure !== undefined && hasCopies) output.warn(staleMarksWarning(failure))
+  const inherited = secrets.filter((secret) => overlaps(secret, prefixes))
   const secretPrefixes = [...new Set([...marked, ...recorded, ...inherited])]
   const options = { name, prefixes, secretPrefixes, withSecrets: flags.secrets ?? false, onWindows: isWindows }
   const { files, items, warnings } = exportOf(stored, options)
@@ -77,20 +80,22 @@ function asFolder(prefix: string): string {
   return folder === '' || folder.endsWith('/') ? folder : `${folder}/`
 }
 
-/** The prefixes that the cluster's sets have marked as secret. */
+/** The prefixes that the cluster's sets have marked as secret, and whether some came with replicated keys. */
 async function recordedSecrets(
   cluster: Cluster,
   set: string,
   prefixes: readonly string[],
   flags: ExportFlags,
   output: Output,
-): Promise<string[]> {
-  if (prefixes.length === 0) return []
-  let [recorded, doubt]: [string[], string] = [[], `ACLs hide a part of ${INVENTORY_PREFIX}`]
+): Promise<{ recorded: string[]; hasCopies: boolean }> {
+  const found = { recorded: [] as string[], hasCopies: false }
+  if (prefixes.length === 0) return found
+  let doubt = `ACLs hide a part of ${INVENTORY_PREFIX}`
   try {
     const { inventories, hidesSets } = await readInventories(cluster, set)
-    recorded = secretPrefixesOf(inventories).filter((secret) => overlaps(secret, prefixes))
-    if (!hidesSets) return recorded
+    found.recorded = secretPrefixesOf(inventories).filter((secret) => overlaps(secret, prefixes))
+    found.hasCopies = inventories.keys().some((name) => name.startsWith(COPY_SET))
+    if (!hidesSets) return found
   } catch (error) {
     if (!(error instanceof Refusal || (error instanceof ApiError && error.status === 403))) throw error
     doubt = messageOf(error)
@@ -100,5 +105,5 @@ async function recordedSecrets(
     throw new Refusal(`cannot tell which keys are secret: ${doubt}. ${remedy}`)
   }
   output.warn(`not all of ${INVENTORY_PREFIX} can be read, so keys that another set keeps secret need -kv-secrets`)
-  return recorded
+  return found
 }

@@ -10,15 +10,14 @@ import type { ConfigEntry } from '../../model/config-entries/config-entry.ts'
 import { laterParts } from '../../model/config-entries/later-uses.ts'
 import { FEATURES } from '../../model/features.ts'
 import type { Version } from '../../model/fields.ts'
+import { setPrefix, teamOfSet } from '../../model/kv/inventory.ts'
 import { type Cluster, entryName, HiddenPart } from './cluster.ts'
 import { TXN_BYTES_DEFAULT } from './core/batches.ts'
 import { rowOf } from './core/definitions.ts'
 import type { Manifest } from './core/desired.ts'
-import { setPrefix } from './core/inventory.ts'
 import { ACL_KINDS, type Change, hasPrefix, type Item, subjectOf, titleOf } from './core/items.ts'
 import { type Problem, problemIn, problemOf } from './core/problems.ts'
 import { linksOf } from './core/references.ts'
-import { teamOfSet } from './core/team-sets.ts'
 
 const VALUE_BYTES_DEFAULT = 512 * 1024
 /** What the agent accepts in one request. */

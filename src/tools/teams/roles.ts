@@ -1,6 +1,6 @@
 /** What a team consists of: three roles with a policy each, and the names that they cover. It makes no request. */
 import { quoteGo } from '../../base/go/quote.ts'
-import { setPrefix } from '../apply/core/inventory.ts'
+import { setPrefix } from '../../model/kv/inventory.ts'
 
 /** A team's name is also that of a service, and so a DNS label. This leaves room for `-sidecar-proxy`. */
 const NAME_LENGTH_MAX = 48

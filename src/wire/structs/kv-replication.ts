@@ -58,6 +58,7 @@ export const KV_REPLICATION_CODECS = {
       ),
       Digests: all(struct<SpanDigest>({ ...SPAN, Digest: text, Bytes: int })),
       Ancestors: all(struct<SourcePosition>(POSITION)),
+      Secrets: all(text),
     }),
   },
 }

@@ -154,6 +154,29 @@ test('a prefix is removed before one that overlaps it is declared, and before it
   assert.deepEqual([await failovers(dc1), await replications(dc1)], [[], []])
 })
 
+test('copies stay secret for a token that the primary lacks, also by a later mark and without their declaration', async () => {
+  const manifest = (marks: string) => ({
+    'apply.hcl': `name = "safe"\nkv_prefixes = ["safe/"]\nkv_secrets = [${marks}]`,
+  })
+  const files = { 'kv/safe/pin': 'hunter2', 'kv/safe/code': 'hunter3', 'kv/safe/open': 'public', ...prefix('safe/') }
+  await apply(dc1, set('safe', { ...files, ...manifest('"safe/pin"') }))
+  await all.until('the copy', async () => (await replications(dc2))[0]?.State === 'current')
+  await apply(dc1, set('safe', { ...files, ...manifest('"safe/pin", "safe/code"') }))
+  await dc1.must('PUT', '/v1/kv/safe/last', 'x')
+  await all.until('the last key', async () => (await dc2.request('GET', '/v1/kv/safe/last')).status === 200)
+  const { 'replicated-prefixes/p.hcl': _, ...keys } = files as Record<string, string>
+  await apply(dc1, '-prune', set('safe', { ...keys, ...manifest('') }))
+  await all.until('the removal', async () => (await replications(dc2)).length === 0)
+
+  const token = { Local: true, Policies: [{ Name: 'global-management' }] }
+  const { SecretID } = await dc2.must<{ SecretID: string }>('PUT', '/v1/acl/token', token)
+  const folder = join(all.folder, 'local-token')
+  const text = await succeeds(dc2, 'export', `-token=${SecretID}`, '-kv=safe/', folder)
+  const values = ['pin', 'code', 'open'].map((key) => readFileSync(join(folder, 'kv/safe', key), 'utf8').trim())
+  assert.deepEqual(values, ['<hidden>', '<hidden>', 'public'])
+  assert.match(text, /cannot read the primary datacenter's inventories.*-kv-secrets/)
+})
+
 test('through a client agent of Consul, copies stay secret, and a set keeps its declarations', {
   skip: missing('1.16.4'),
 }, async () => {

@@ -8,6 +8,7 @@ import type { Slices } from '../../../base/slices.ts'
 import type { Index, Instant, Millis } from '../../../base/text/units.ts'
 import { continues, hasOwnWrites, NO_POSITION, newRecord } from '../../../core/kv-replication/lineage.ts'
 import { CopyPlan, findHeldKeys, type OwnKeys, releaseCommands } from '../../../core/kv-replication/plan.ts'
+import { markCommand } from '../../../core/kv-replication/secrets.ts'
 import { coversPrefix, Digester, differingSpans } from '../../../core/kv-replication/spans.ts'
 import { lagOf, type Progress, recentSetAside } from '../../../core/kv-replication/status.ts'
 import type { ReadTxn } from '../../../core/store/engine/rows.ts'
@@ -318,7 +319,16 @@ export class Copier {
     if (!isApplied) throw new TransientError(CHANGED)
   }
 
-  async #pull(Step: KVPullRequest['Step'], { Epoch, Index }: SourcePosition, Span = 0): Promise<KVPullReply> {
+  /** The marks of secret keys are stored before any key that comes with them. */
+  async #pull(step: KVPullRequest['Step'], position: SourcePosition, span = 0): Promise<KVPullReply> {
+    const { config, raft } = this.#deps
+    const reply = await this.#call(step, position, span)
+    const command = raft.store.read((txn) => markCommand(txn, config.datacenter, this.#prefix, reply.Secrets, newHash))
+    if (command !== undefined) await this.#propose(command)
+    return reply
+  }
+
+  async #call(Step: KVPullRequest['Step'], { Epoch, Index }: SourcePosition, Span: number): Promise<KVPullReply> {
     const { config, host, caller } = this.#deps
     const { datacenter: For, primaryDatacenter: Datacenter } = config
     const signal = new Cancellation()

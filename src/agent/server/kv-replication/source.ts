@@ -6,18 +6,21 @@ import type { Slices } from '../../../base/slices.ts'
 import type { Index, Millis } from '../../../base/text/units.ts'
 import { Journal } from '../../../core/kv-replication/journal.ts'
 import { beginEpoch, isSource, NO_POSITION, newRecord } from '../../../core/kv-replication/lineage.ts'
+import { secretsWithin } from '../../../core/kv-replication/secrets.ts'
 import { digestPrefix, type NewHash, readSpans } from '../../../core/kv-replication/spans.ts'
 import { HEARTBEAT_MS } from '../../../core/kv-replication/status.ts'
 import type { RowsSnapshot } from '../../../core/store/engine/rows.ts'
+import { kvKey } from '../../../core/store/engine/tables.ts'
 import { kvTableIndex } from '../../../core/store/kv/kv.ts'
 import { type CopyRecord, copyRecord, recordCommand } from '../../../core/store/sites/copies.ts'
 import type { Cancel } from '../../../host/host.ts'
 import { sleep } from '../../../host/sleep.ts'
 import { Cancellation } from '../../../model/cancellation.ts'
 import { ConsulError, refused } from '../../../model/errors.ts'
+import { INVENTORY_PREFIX } from '../../../model/kv/inventory.ts'
 import type { CancelSignal } from '../../../model/rpc.ts'
 import type { StoredDeclarations } from '../../../model/sites/declarations.ts'
-import type { KVPullReply, KVPullRequest, SpanDigest } from '../../../model/sites/kv-replication.ts'
+import { type KVPullReply, type KVPullRequest, overlap, type SpanDigest } from '../../../model/sites/kv-replication.ts'
 import type { ReplicationDeps, Tenure } from './deps.ts'
 
 export const newHash: NewHash = () => createHash('sha256')
@@ -27,8 +30,16 @@ const CHANGES_BYTES_MAX = 8 << 20
 /** A comparison retains the rows that were replaced since it began. Each secondary has at most one. */
 const COMPARISONS_MAX = 64
 const COMPARISON_IDLE_MS: Millis = 60_000
+const INVENTORIES = kvKey(INVENTORY_PREFIX)
 
-const NOTHING: KVPullReply = { ...NO_POSITION, MustCompare: false, Contents: [], Digests: [], Ancestors: [] }
+const NOTHING: KVPullReply = {
+  ...NO_POSITION,
+  MustCompare: false,
+  Contents: [],
+  Digests: [],
+  Ancestors: [],
+  Secrets: [],
+}
 
 interface Comparison {
   rows: RowsSnapshot
@@ -52,6 +63,8 @@ export class Source {
   /** By the secondary's name. */
   readonly #comparisons = new Map<string, Comparison>()
   #recorded: Promise<unknown> | undefined
+  /** Undefined after a change of the inventories. */
+  #secrets: string[] | undefined
   #isStopped = false
 
   constructor(deps: ReplicationDeps, declaration: StoredDeclarations['prefix'], declaredAt: Index, tenure: Tenure) {
@@ -67,6 +80,7 @@ export class Source {
     this.#record = beginEpoch(record ?? newRecord(declaredAt), { Epoch, Index: kvIndex })
     this.#journal = new Journal(prefix, store.read(kvTableIndex))
     this.#unsubscribe = store.onChange(['kvs'], ({ index, changes }) => {
+      if (changes.some(({ table, key }) => table === 'kvs' && overlap(key, INVENTORIES))) this.#secrets = undefined
       if (this.#journal.record(index, changes)) this.#wake()
     })
     if (isSource(config.datacenter, declaration, record)) {
@@ -82,10 +96,10 @@ export class Source {
     if (this.problem !== '') throw refused(this.problem)
     await this.#recordEpoch()
     this.#requireRunning()
-    if (args.Step === 'changes') return this.#changes(args, signal)
-    if (args.Step === 'digests') return this.#digests(args, signal)
-    if (args.Step === 'span') return this.#span(args)
-    throw refused(`Invalid replication step ${quoteGo(String(args.Step))}`)
+    const reply = await this.#step(args, signal)
+    // Read last, since a set records its marks before it writes their keys.
+    this.#secrets ??= this.#deps.raft.store.read((txn) => secretsWithin(txn, this.#prefix))
+    return { ...reply, Secrets: this.#secrets }
   }
 
   stop(): void {
@@ -105,6 +119,13 @@ export class Source {
         throw error
       })
     return this.#recorded
+  }
+
+  #step(args: KVPullRequest, signal: CancelSignal | undefined): Promise<KVPullReply> {
+    if (args.Step === 'changes') return this.#changes(args, signal)
+    if (args.Step === 'digests') return this.#digests(args, signal)
+    if (args.Step === 'span') return this.#span(args)
+    throw refused(`Invalid replication step ${quoteGo(String(args.Step))}`)
   }
 
   async #changes({ Epoch, Index, For }: KVPullRequest, signal: CancelSignal | undefined): Promise<KVPullReply> {

@@ -7,11 +7,11 @@ import { decodeByMark, textOfFile } from '../../../base/text/file-text.ts'
 import { fold } from '../../../base/text/text.ts'
 import { parseExport } from '../../../cli/kv/import-file.ts'
 import { boolean, list, map, plainStruct, string } from '../../../model/fields.ts'
+import { INVENTORY_PREFIX, TEAM_SET, teamOfSet } from '../../../model/kv/inventory.ts'
 import { emptyFindings } from '../../../serve/http/decode/config-bodies.ts'
 import { formatDecodeErrors } from '../../../serve/http/decode/weak-decode.ts'
 import { weakOf } from '../../../serve/http/decode/weak-fields.ts'
 import { writtenDefinition } from './definitions.ts'
-import { INVENTORY_PREFIX } from './inventory.ts'
 import {
   type Definition,
   type DefinitionKind,
@@ -25,7 +25,7 @@ import {
 } from './items.ts'
 import { KEYS_FILE, MANIFEST_FILE, type SetFile } from './paths.ts'
 import { type Problem, problemIn, problemOf, Refusal, refuseIfAny } from './problems.ts'
-import { isOfTeam, outsideTeam, TEAM_SET, teamOfSet } from './team-sets.ts'
+import { isOfTeam, outsideTeam } from './team-sets.ts'
 
 export interface Manifest {
   name: string

@@ -9,16 +9,21 @@
  */
 import { createHash } from 'node:crypto'
 import type { Index } from '../../../base/text/units.ts'
+import {
+  headKey,
+  INVENTORY_FORMAT,
+  type InventoryHead,
+  parseHead,
+  setOfKey,
+  setPrefix,
+  teamKeys,
+  teamOfSet,
+} from '../../../model/kv/inventory.ts'
 import { contentOf, type Item, type Key } from './items.ts'
 import { Refusal } from './problems.ts'
 import { isSecretKey, withoutSecrets } from './secrets.ts'
-import { isOfTeam, teamKeys, teamOfSet } from './team-sets.ts'
+import { isOfTeam } from './team-sets.ts'
 
-export const INVENTORY_PREFIX = 'proconsul/sets/'
-export const setPrefix = (set: string) => `${INVENTORY_PREFIX}${set}/`
-export const headKey = (set: string) => `${setPrefix(set)}inventory`
-
-const FORMAT = 1
 /** Half of the default limit of a value. */
 const PART_BYTES = 256 * 1024
 
@@ -58,16 +63,6 @@ export const NO_INVENTORY: StoredInventory = {
   claims: new Map(),
   index: 0,
   folders: [],
-}
-
-interface Head {
-  Format: number
-  /** Makes every write of the head change its index. */
-  Run: string
-  Prefixes: string[]
-  SecretPrefixes: string[]
-  Digest: string
-  Parts: number
 }
 
 /** The content of the parts. Release 0.4.0 did not write the last two fields. */
@@ -123,7 +118,14 @@ export function encodeInventory(set: string, inventory: Inventory, run: string) 
     value: bytes.subarray(at * PART_BYTES, (at + 1) * PART_BYTES),
   }))
   const { prefixes: Prefixes, secretPrefixes: SecretPrefixes } = inventory
-  const head: Head = { Format: FORMAT, Run: run, Prefixes, SecretPrefixes, Digest, Parts: parts.length }
+  const head: InventoryHead = {
+    Format: INVENTORY_FORMAT,
+    Run: run,
+    Prefixes,
+    SecretPrefixes,
+    Digest,
+    Parts: parts.length,
+  }
   return { head: JSON.stringify(head), folder, parts }
 }
 
@@ -134,7 +136,7 @@ export function encodeInventory(set: string, inventory: Inventory, run: string) 
  * @throws Refusal
  */
 export function decodeInventories(keys: readonly Key[], reader = ''): Map<string, StoredInventory> {
-  const bySet = Map.groupBy(keys, ({ name }) => name.slice(INVENTORY_PREFIX.length).split('/', 1)[0]!)
+  const bySet = Map.groupBy(keys, ({ name }) => setOfKey(name))
   return new Map(
     [...bySet].map(([set, own]) => {
       const [team, byName] = [teamOfSet(set), new Map(own.map((key) => [key.name, key]))]
@@ -177,7 +179,7 @@ function decodeInventory(set: string, keys: ReadonlyMap<string, Key>): StoredInv
   const stored = keys.get(headKey(set))
   if (stored === undefined) return { ...NO_INVENTORY, folders }
   const head = parseHead(stored.value)
-  if (head !== undefined && head.Format > FORMAT) {
+  if (head !== undefined && head.Format > INVENTORY_FORMAT) {
     throw new Refusal(`the inventory of the set "${set}" was written by a later release: use that release`)
   }
   const folder = `${setPrefix(set)}${head?.Digest}/`
@@ -194,13 +196,5 @@ function decodeInventory(set: string, keys: ReadonlyMap<string, Key>): StoredInv
     index: stored.stored!.index,
     folder,
     folders,
-  }
-}
-
-function parseHead(value: Uint8Array): Head | undefined {
-  try {
-    return JSON.parse(Buffer.from(value).toString()) ?? undefined
-  } catch {
-    return undefined
   }
 }

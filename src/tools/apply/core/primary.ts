@@ -25,6 +25,9 @@ export function copiesWarning(copies: readonly Item[], { name }: Primary): strin
   return `left out, because the primary datacenter manages them: ${leftOut}. Export them with -datacenter=${name}`
 }
 
+export const staleMarksWarning = (failure: string): string =>
+  `cannot read the primary datacenter's inventories, so keys that were marked as secret since they were last copied need -kv-secrets: ${failure}`
+
 /** A prefix is removed before the keys change, so the other datacenters keep their copies without those changes. */
 export function unreplicatedChanges(changes: readonly Change[]): { problems: Problem[]; warnings: string[] } {
   const ofPrefixes = changes.filter((change) => subjectOf(change).kind === 'replicated-prefix')

@@ -2,14 +2,9 @@
  * The sets `@TEAM` and `@TEAM.NAME` belong to a team, whose administrators may write their inventories. A run with a
  * broader token must not act on what they put there, so such a set can have only the names that the team owns.
  */
+
+import { teamKeys } from '../../../model/kv/inventory.ts'
 import { idOf, kindOfId } from './items.ts'
-
-export const TEAM_SET = /^@([a-z][a-z0-9-]{0,63})(?:\.[\w.-]{1,63})?$/
-
-/** @returns undefined for any other set */
-export const teamOfSet = (set: string): string | undefined => TEAM_SET.exec(set)?.[1]
-
-export const teamKeys = (team: string): string => `${team}/`
 
 export function isOfTeam(team: string, id: string): boolean {
   const kind = kindOfId(id)
