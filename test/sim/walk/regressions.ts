@@ -98,6 +98,8 @@ export const REGRESSIONS = {
     'clients=1 dc2 sites dc3: failover dc2,dc3 tagged; wait 6; instances dc1 critical; wait 3; cut-wan hang; wait 8; kill leader; wait 16; instances dc1 passing b; wait 3',
   'the keys that a restore and a promotion replace are set aside':
     'servers=1 clients=1 dc2 sites: write dc2 b; replicate; wait 4; write dc2 -/; wait 8; write dc2 a; save; write primary a b -d/; wait 2; restore; wait 35; cut-wan reject; write primary d/y; promote 3 diverge',
+  "a stream's index that a change of permissions has raised outlasts its server's restart":
+    'seed=43 servers=1 clients=1 dc2 sites acl: instances dc2 passing; wait 5; rebuild-servers stop 8 empty retry-join; wait 8; failover nearest; wait 16; promote 99',
   'a secondary leaves a stray server when the real ones return':
     'seed=7 clients=1 dc2 sites: replicate; failover dc1; wait 10; stray-server 1 power-cut 25',
 }

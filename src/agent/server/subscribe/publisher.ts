@@ -119,11 +119,12 @@ export class Publisher {
    * @returns a function that unsubscribes
    */
   subscribe(subject: HealthSubject, access: Access, subscriber: Subscriber, index: Index): Cancel {
+    const { applied } = this.#store
     let leave: Cancel | undefined
     let unsubscribed = false
     const join = guarded(
       () => {
-        if (!unsubscribed) leave = this.#join(subject, access, subscriber, index)
+        if (!unsubscribed) leave = this.#join(subject, access, subscriber, index, applied)
       },
       (error) => subscriber.end(statusOf(error)),
     )
@@ -161,7 +162,8 @@ export class Publisher {
     for (const _ of this.#sendErrors());
   }
 
-  #join(subject: HealthSubject, access: Access, subscriber: Subscriber, index: Index): Cancel {
+  /** @param applied all changes up to this index are in the feeds */
+  #join(subject: HealthSubject, access: Access, subscriber: Subscriber, index: Index, applied: Index): Cancel {
     const visibility = visibilityOf(access.authorizer, subject)
     const feed = this.#feedOf(subject)
     const reader = new Reader(feed, subscriber, visibility)
@@ -173,9 +175,9 @@ export class Publisher {
       if (!this.#mayResume(access, index) || !feed.resume(reader, index)) {
         if (index > 0 && access.isConsulAgent) reader.sendWithSnapshot(NEW_SNAPSHOT)
         else if (index > 0) subscriber.sendShared(NEW_SNAPSHOT)
-        // The servers may have been recovered from the snapshot that this one has loaded at startup.
-        const loadedAt = access.isConsulAgent && feed.index < index ? this.#store.lastRestore?.at : undefined
-        feed.load(reader, Math.max(access.since, loadedAt ?? 0))
+        // A view may be ahead of its service by the `since` of an earlier process. Its index must not fall, nor stay if
+        // the servers were recovered from an older state.
+        feed.load(reader, Math.max(access.since, feed.index < index && index <= applied ? applied : 0))
       }
     } finally {
       if (feed.readers.size === 0) this.#drop(feed)
