@@ -6,6 +6,25 @@ import type { SerfMember } from './roster.ts'
 
 export type TaggedMember = Pick<SerfMember, 'name' | 'tags' | 'status'>
 
+/** Serf's status of a member that has left. */
+const LEFT = 3
+
+/** The first server without the feature, of the members as the HTTP API lists them. */
+export function serverLacking(
+  members: readonly { Name: string; Tags: Record<string, string>; Status: number }[],
+  feature: Feature,
+): TaggedMember | undefined {
+  return members
+    .map(
+      ({ Name, Tags, Status }): TaggedMember => ({
+        name: Name,
+        tags: Tags,
+        status: Status === LEFT ? 'left' : 'alive',
+      }),
+    )
+    .find((member) => lacksFeature(member, feature))
+}
+
 /** Whether the member is a server without the feature. Failed servers count, since they may come back. */
 export function lacksFeature({ tags, status }: TaggedMember, feature: Feature): boolean {
   if (status === 'left' || !isServer(tags)) return false

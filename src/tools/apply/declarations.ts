@@ -7,7 +7,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { mapRequests } from '../../base/requests.ts'
 import { errorOfResponse } from '../../cli/response-error.ts'
 import type { AgentSelf } from '../../cli/throttle.ts'
-import { lacksFeature, type TaggedMember, unsupportedMessage } from '../../core/gossip/feature-support.ts'
+import { serverLacking, unsupportedMessage } from '../../core/gossip/feature-support.ts'
 import { PRIMARY_TAG } from '../../model/features.ts'
 import { isReadOnlyCopy } from '../../model/sites/kv-replication.ts'
 import { storedDefinition } from './core/definitions.ts'
@@ -33,8 +33,6 @@ interface Agent {
 }
 
 const FEATURE_OF = { failover: 'service-failover', 'replicated-prefix': 'kv-replication' } as const
-/** Serf's status of a member that has left. */
-const LEFT = 3
 
 export interface Sites {
   /** Those that the token may see. */
@@ -147,15 +145,7 @@ async function lackingServer(consul: Consul, kind: DeclarationKind): Promise<str
       throw error
     })
   const [lan, wan] = await Promise.all([membersOf(false), membersOf(true)])
-  const server = [...lan, ...wan]
-    .map(
-      ({ Name, Tags, Status }): TaggedMember => ({
-        name: Name,
-        tags: Tags,
-        status: Status === LEFT ? 'left' : 'alive',
-      }),
-    )
-    .find((member) => lacksFeature(member, feature))
+  const server = serverLacking([...lan, ...wan], feature)
   if (server !== undefined) return unsupportedMessage(feature, server)
   const unseen = (await consul.catalog.datacenters()).filter((name) => !wan.some(({ Tags }) => Tags.dc === name))
   // A datacenter that cannot be reached does not keep anything from being declared.

@@ -4,14 +4,12 @@ import { quoteGo } from '../../base/go/quote.ts'
 import { CommandError } from '../../cli/acl/errors.ts'
 import { showBytes } from '../../cli/kv/display.ts'
 import { hasRoleRules } from '../../core/acl/rules.ts'
-import { lacksFeature, type TaggedMember, unsupportedMessage } from '../../core/gossip/feature-support.ts'
+import { serverLacking, unsupportedMessage } from '../../core/gossip/feature-support.ts'
 import { RETENTION_RULES_MAX } from '../../model/kv/history.ts'
 import { adminRoleName, enclosingTeams, type TeamRole } from './roles.ts'
 
 const HISTORY_BYTES_DEFAULT = 64 << 20
 const CONSISTENT = { consistent: true }
-/** Serf's status of a member that has left. */
-const LEFT = 3
 
 /** What exists of one of the team's roles. */
 export interface Found {
@@ -64,10 +62,7 @@ function linksOnly(
 
 /** Such a server would store the rules, and refuse the team's administrators whenever it leads. */
 async function requireSupport({ agent }: Consul): Promise<void> {
-  const members = (await agent.members()).map(
-    ({ Name: name, Tags: tags, Status }): TaggedMember => ({ name, tags, status: Status === LEFT ? 'left' : 'alive' }),
-  )
-  const server = members.find((member) => lacksFeature(member, 'role-rules'))
+  const server = serverLacking(await agent.members(), 'role-rules')
   if (server !== undefined) throw new CommandError(unsupportedMessage('role-rules', server))
 }
 

@@ -10,21 +10,48 @@ import type { Reads } from './read.ts'
 /** An election or a large change takes a few seconds, and a first copy longer. */
 const LAG_MS_MAX = { behind: 5000, waiting: 5000, copying: 120_000 }
 const SET_ASIDE_RECENT_MS = 86_400_000
+const OTHER_DATACENTER_MS = 2000
 
-/** @returns undefined if there is none, also where an agent or a server lacks the feature */
-export async function readCopies(consul: Consul, reads: Reads, options: RequestOptions) {
+/**
+ * @param mayAskOthers whether another datacenter may be asked for the prefixes that this one's leader does not know
+ * @returns undefined if there is none, also where the agent lacks the feature
+ */
+export async function readCopies(consul: Consul, reads: Reads, options: RequestOptions, mayAskOthers = true) {
   try {
     const { value } = await consul.kvReplication.list(options)
     return value.length === 0 ? undefined : value
   } catch (error) {
+    if (errorOfResponse(error)?.kind === 'unknown-method') return mayAskOthers ? readUncopied(consul) : undefined
     const isAbsent =
       error instanceof UnsupportedFeatureError ||
-      errorOfResponse(error)?.kind === 'unknown-method' ||
       // `http_config.block_endpoints` may cover the KV store.
       (error instanceof ApiError && error.status === 403)
     if (!isAbsent) reads.failed('replicated keys', error, '')
     return undefined
   }
+}
+
+/** A leader without the feature neither copies nor lists anything, but every other datacenter has the declarations. */
+async function readUncopied({ catalog, kvReplication }: Consul): Promise<KVReplication[] | undefined> {
+  const timeoutMs = OTHER_DATACENTER_MS
+  const datacenters = await catalog.datacenters({ timeoutMs }).catch(() => [])
+  const lists =
+    datacenters.length > 1 ? datacenters.map((datacenter) => kvReplication.list({ datacenter, timeoutMs })) : []
+  const { value } = await Promise.any(lists).catch(() => ({ value: [] }))
+  if (value.length === 0) return undefined
+  const uncopied = {
+    State: 'waiting',
+    LagMs: 0,
+    Error: 'the leader here runs Consul or an earlier release of Proconsul',
+  } as const
+  return value.map(({ Prefix, Source }) => ({
+    Prefix,
+    Source,
+    ...uncopied,
+    ConflictCount: 0,
+    Conflicts: [],
+    SetAside: [],
+  }))
 }
 
 /** What needs attention, as a clause that starts with the prefix. */

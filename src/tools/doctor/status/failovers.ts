@@ -1,12 +1,9 @@
 /** Finds the failovers that have no target although their federation is healthy. */
 import type { AgentMember, Consul, RequestOptions } from '../../../api/index.ts'
-import { lacksFeature } from '../../../core/gossip/feature-support.ts'
+import { serverLacking } from '../../../core/gossip/feature-support.ts'
 import type { FederationReport } from '../../../model/cluster/federation.ts'
 import { listOf } from '../wording.ts'
 import type { FederationStatus } from './federation.ts'
-
-/** Serf's status of a member that has left. */
-const LEFT = 3
 
 /** @param members undefined for another datacenter than the agent's */
 export async function readIdleFailovers(
@@ -23,10 +20,8 @@ export async function readIdleFailovers(
       Reachable.length === 0 && up.some((name) => Nearest || named.includes(name)),
   )
   if (idle.length === 0) return undefined
-  const older = (await members?.())?.find(({ Name: name, Tags: tags, Status }) =>
-    lacksFeature({ name, tags, status: Status === LEFT ? 'left' : 'alive' }, 'service-failover'),
-  )
-  const reason = older ? `the server ${older.Name} lacks the feature` : 'none has its declaration or the feature'
+  const older = serverLacking((await members?.()) ?? [], 'service-failover')
+  const reason = older ? `the server ${older.name} lacks the feature` : 'none has its declaration or the feature'
   return {
     Severity: 'warning',
     Cause: `the failover of ${listOf(idle.map(({ Service }) => Service))} has no target, because ${reason}`,

@@ -133,7 +133,7 @@ async function readOfServers(
   const ofLeader = <T>(subject: string, permission: string, read: () => Promise<T>) =>
     leader === '' ? undefined : reads.attempt(subject, permission, read())
   if (leader === '') reads.skipped('current health and peerings', 'there is no leader, so the catalog is not updated')
-  const readingCopies = leader === '' ? undefined : readCopies(consul, reads, options)
+  const readingCopies = leader === '' ? undefined : readCopies(consul, reads, options, withFederation)
   const brief = isLocal
     ? reads.attempt("the agents' certificates", 'agent:read', consul.agent.diagnostics({ ...stale, brief: true }))
     : undefined
