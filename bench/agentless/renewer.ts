@@ -22,6 +22,8 @@ interface Renewal {
 
 export interface RenewalCounts {
   renewed: number
+  /** Given up at their timeout. */
+  timedOut: number
   /** Attempts with an error status or a lost connection. They are repeated. */
   failed: number
   /** The longest time from when a renewal was due until it was acknowledged. */
@@ -38,7 +40,9 @@ export class Renewer {
   /** Only this many leases are renewed, while the others are being registered. */
   registered = 0
   readonly #renewals: Renewal[]
-  readonly #sockets = new Set<TLSSocket>()
+  /** With the renewal that each has in flight. */
+  readonly #sockets = new Map<TLSSocket, Renewal | undefined>()
+  readonly #timeoutMs: number
   readonly #idle: ((renewal: Renewal) => void)[] = []
   /** A queue in two parts, since `shift` copies a long array. `#next` is in reverse order. */
   #waiting: Renewal[] = []
@@ -48,7 +52,14 @@ export class Renewer {
   #countsFromMs = 0
   #isStopped = false
 
-  constructor({ servers, token }: Cluster, paths: string[], periodMs: number) {
+  /** @param timeoutMs counts from when a renewal is due. One that is then unanswered costs its connection */
+  constructor(
+    { servers, token }: Pick<Cluster, 'servers' | 'token'>,
+    paths: string[],
+    periodMs: number,
+    timeoutMs = Infinity,
+  ) {
+    this.#timeoutMs = timeoutMs
     const headers = `Host: 127.0.0.1\r\nX-Consul-Token: ${token}\r\nContent-Length: 0`
     this.#renewals = paths.map((path) => ({
       request: Buffer.from(`PUT ${path} HTTP/1.1\r\n${headers}\r\n\r\n`),
@@ -66,6 +77,8 @@ export class Renewer {
         renewal.dueMs = startMs + sent * gapMs
         this.#waiting.push(renewal)
       }
+      if (timeoutMs < Infinity)
+        for (const [socket, renewal] of this.#sockets) if (renewal && this.#isLate(renewal)) socket.destroy()
       this.#pump()
     }, 1)
   }
@@ -85,13 +98,24 @@ export class Renewer {
   stop(): void {
     this.#isStopped = true
     clearInterval(this.#timer)
-    for (const socket of this.#sockets) socket.destroy()
+    for (const socket of this.#sockets.keys()) socket.destroy()
+  }
+
+  #isLate({ dueMs }: Renewal): boolean {
+    return clockMs() - dueMs! > this.#timeoutMs
+  }
+
+  #giveUp(renewal: Renewal): void {
+    this.#counts.timedOut += 1
+    renewal.dueMs = undefined
   }
 
   #pump(): void {
     while (this.#idle.length > 0 && this.#next.length + this.#waiting.length > 0) {
       if (this.#next.length === 0) [this.#next, this.#waiting] = [this.#waiting.reverse(), this.#next]
-      this.#idle.shift()!(this.#next.pop()!)
+      const renewal = this.#next.pop()!
+      if (this.#isLate(renewal)) this.#giveUp(renewal)
+      else this.#idle.shift()!(renewal)
     }
   }
 
@@ -99,15 +123,15 @@ export class Renewer {
   #connect(server: Agent): void {
     // Like the other load generators, it does not verify the server's certificate.
     const socket = connect({ host: '127.0.0.1', port: server.ports.https, rejectUnauthorized: false }).setNoDelay()
-    let current: Renewal | undefined
     const send = (renewal: Renewal) => {
-      current = renewal
+      this.#sockets.set(socket, renewal)
       renewal.sentMs = clockMs()
       socket.write(renewal.request)
     }
     const settle = (isRenewed: boolean) => {
+      const current = this.#sockets.get(socket)
       if (current !== undefined) this.#settle(current, server, isRenewed)
-      current = undefined
+      this.#sockets.set(socket, undefined)
     }
     socket.once('secureConnect', () => this.#idle.push(send))
     socket.on('data', (response: Buffer) => {
@@ -124,11 +148,12 @@ export class Renewer {
       this.#sockets.delete(socket)
       setTimeout(() => this.#isStopped || server.child.killed || this.#connect(server), RECONNECT_MS)
     })
-    this.#sockets.add(socket)
+    this.#sockets.set(socket, undefined)
   }
 
   #settle(renewal: Renewal, { role }: Agent, isRenewed: boolean): void {
     const [counts, nowMs] = [this.#counts, clockMs()]
+    if (this.#isLate(renewal)) return this.#giveUp(renewal)
     if (!isRenewed) {
       counts.failed += 1
       this.#waiting.push(renewal)
@@ -149,6 +174,7 @@ export class Renewer {
 
 const noCounts = (): RenewalCounts => ({
   renewed: 0,
+  timedOut: 0,
   failed: 0,
   delayMsMax: 0,
   unsentMsMax: 0,

@@ -6,10 +6,11 @@ import { scoped } from '../table/scoped.ts'
 import { measureCost } from './cost.ts'
 import { measureLoad, measureSteadyState } from './load.ts'
 import type { Plan } from './plan.ts'
+import { measureRevival } from './revival.ts'
 
 const FULL = { checks: 10_000, leases: 50_000, steadyMs: 60_000 }
 const STEADY_MS_MIN = 20_000
-const ROWS = { load: measureLoad, steady: measureSteadyState, cost: measureCost }
+const ROWS = { load: measureLoad, steady: measureSteadyState, revival: measureRevival, cost: measureCost }
 
 export interface AgentlessOptions {
   pairs: string
@@ -25,7 +26,7 @@ export async function benchAgentless(options: AgentlessOptions): Promise<void> {
   const scale = Number(options.scale ?? 1)
   if (!(scale >= 0.001 && scale <= 100)) throw new Error(`--scale takes a number from 0.001 to 100`)
   const rows = options.rows?.split(',') ?? ['load', 'cost']
-  if (!rows.every((row) => Object.hasOwn(ROWS, row))) throw new Error('--rows takes load, steady and cost')
+  if (!rows.every((row) => Object.hasOwn(ROWS, row))) throw new Error('--rows takes load, steady, revival and cost')
   if (rows.includes('cost')) requireTool('wrk')
   const plan: Plan = {
     checks: Math.round(FULL.checks * scale),

@@ -195,7 +195,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   })
   agentless.attach(leader)
   const handlers = {
-    ...serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, self: backend.self }),
+    ...serverHandlers(agent, { raft, snapshots, pools, forwarding, acls, rpc, leader, agentless, self: backend.self }),
     ...federationHandler(agent, { pools, acls, dispatch, leader }),
     ...peering.handlers,
     ...agentless.handlers,

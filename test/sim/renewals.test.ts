@@ -99,6 +99,37 @@ test('concurrent renewals share calls to the leader, and each has the result tha
     assert.deepEqual([busiest.Accessor, busiest.Requests], [AccessorID, 2 * (60 + ids.length + 4)])
   }))
 
+test('expired leases are revived in batches, and a late copy of one undoes no newer status', () =>
+  runIn(new Leases(), async (dc) => {
+    const ids = await dc.addService('web', WEB, 200, '3s')
+    const [theirs] = (await dc.addService('other', OTHER, 1, '3s')) as [string]
+    const { leader, follower } = await dc.roles()
+    const expiry = () => dc.until('the expiry', async () => (await dc.critical()).length === ids.length + 1)
+    for (const at of [follower, dc.client]) {
+      // These also make the client agent look up the leader.
+      for (const id of ids.slice(0, 60)) assert.equal(await dc.renew(at, WEB, id), '200')
+      await expiry()
+      dc.takeCalls()
+      const responses = await Promise.all([...ids, theirs].map((id) => dc.renew(at, WEB, id)))
+      assert.deepEqual([count(responses, 200), count(responses, 403)], [ids.length, 1])
+      const calls = dc.takeCalls()
+      assert.ok(calls.batches + calls.alone <= 40, JSON.stringify(calls))
+      assert.deepEqual(await dc.critical(), [theirs])
+    }
+
+    await expiry()
+    const Renewals = [{ Token: WEB, Node: 'tasks', CheckID: ids[0]!, Status: 'passing', Output: '' } as const]
+    const { ExpiredAt } = await leader.call('Agentless.ExtendAll', { Renewals })
+    const revive = async (batch: Args<'Agentless.ExtendAll'>['Renewals'] = Renewals) =>
+      (await leader.call('Agentless.ExtendAll', { Renewals: batch, ExpiredAt })).Renewed
+    assert.deepEqual(await revive([{ ...Renewals[0]!, Token: OTHER }]), [false])
+    assert.deepEqual(await revive(), [true])
+    assert.equal(await dc.renew(leader, WEB, ids[0]!, '&status=warning'), '200')
+    assert.deepEqual(await revive(), [false])
+    await expiry()
+    assert.deepEqual(await revive(), [false])
+  }))
+
 test('each renewal of a batch counts once against the request limits', () =>
   runIn(new Leases({ limits: { request_limits: { mode: 'enforcing', write_rate: 10 } } }), async (dc) => {
     const ids = await dc.addService('web', WEB, 100, '60s')

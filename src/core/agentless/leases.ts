@@ -8,7 +8,7 @@
 
 import { assert } from '../../base/assert.ts'
 import { countOf, isScannable } from '../../base/invariants.ts'
-import type { Millis } from '../../base/text/units.ts'
+import type { Index, Millis } from '../../base/text/units.ts'
 import { Deadlines } from '../../base/time/deadlines.ts'
 import { type CheckStatus, type HealthCheck, hasTtlExpired, TTL_EXPIRED } from '../../model/catalog/health.ts'
 import type { Authorizer } from '../acl/authorizer.ts'
@@ -124,6 +124,13 @@ export class Leases {
     const lease = this.#leases.get(key)
     if (lease === undefined) return false
     return this.#mayWrite(renewal.renewer.authorizer, lease) && this.extend(now, lease, renewal)
+  }
+
+  /** @returns the index of the row of an expired lease, if the renewer may write it and no write is pending */
+  expiredAt(key: string, { authorizer }: Renewer): Index | undefined {
+    const lease = this.#leases.get(key)
+    if (lease === undefined || lease.liveStatus !== undefined || this.#writes.isPending(key)) return undefined
+    return this.#mayWrite(authorizer, lease) ? lease.check.ModifyIndex : undefined
   }
 
   /** Serves a renewal that writes nothing. @returns false, without effect, for any other */

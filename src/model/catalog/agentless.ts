@@ -2,7 +2,7 @@
  * Services without an agent: leases, and the checks of external nodes (docs/internals/agentless.md). Consul has none of
  * these RPC methods.
  */
-import type { Millis } from '../../base/text/units.ts'
+import type { Index, Millis } from '../../base/text/units.ts'
 import type { ToDatacenter, WriteRequest } from '../query.ts'
 import type { CheckStatus, HealthCheckDefinition } from './health.ts'
 
@@ -42,6 +42,8 @@ export interface RenewReply {
 export interface ExtendReply {
   /** `needs-write`: the stored check differs or is being written, so the caller must send `Agentless.Renew`. */
   Outcome: RenewReply['Outcome'] | 'needs-write'
+  /** With `needs-write`, the `ModifyIndex` of a lease that has expired. The caller may revive it in a batch instead. */
+  ExpiredAt?: Index
 }
 
 export const BATCHED_RENEWALS_MAX = 64
@@ -49,11 +51,15 @@ export const BATCHED_RENEWALS_MAX = 64
 /** It has no token or datacenter of its own, and is never forwarded. */
 export interface ExtendAllRequest {
   Renewals: RenewRequest[]
+  /** For each renewal, the `ExpiredAt` of an earlier reply. A lease whose row is still that one is revived. */
+  ExpiredAt?: Index[] | null
 }
 
 export interface ExtendAllReply {
   /** For each renewal. False says nothing about it: the caller must send it as `Agentless.Extend`. */
   Renewed: boolean[]
+  /** For each renewal, as in `ExtendReply`, or 0. Absent if no lease has expired. */
+  ExpiredAt?: Index[] | null
 }
 
 /** One execution of a check. */

@@ -21,7 +21,20 @@ import type {
 } from '../../model/catalog/agentless.ts'
 import { type CheckStatus, healthCheckDefinition } from '../../model/catalog/health.ts'
 import type { ToDatacenter, WriteRequest } from '../../model/query.ts'
-import { bool, type Codec, filled, float64, int, list, map, struct, text, textOf, WRITE_REQUEST } from '../schema.ts'
+import {
+  bool,
+  type Codec,
+  filled,
+  float64,
+  int,
+  list,
+  map,
+  sparse,
+  struct,
+  text,
+  textOf,
+  WRITE_REQUEST,
+} from '../schema.ts'
 import { codecOf } from '../structs/fields.ts'
 
 const listOf = <T>(element: Codec<T>) => filled(list(element), (): T[] => [])
@@ -96,11 +109,11 @@ export const AGENTLESS_CODECS = {
   },
   'Agentless.Extend': {
     args: renewRequest,
-    reply: struct<ExtendReply>({ Outcome: textOf<ExtendReply['Outcome']>() }),
+    reply: struct<ExtendReply>({ Outcome: textOf<ExtendReply['Outcome']>(), ExpiredAt: sparse(int) }),
   },
   'Agentless.ExtendAll': {
-    args: struct<ExtendAllRequest>({ Renewals: listOf(renewRequest) }),
-    reply: struct<ExtendAllReply>({ Renewed: listOf(bool) }),
+    args: struct<ExtendAllRequest>({ Renewals: listOf(renewRequest), ExpiredAt: sparse(list(int)) }),
+    reply: struct<ExtendAllReply>({ Renewed: listOf(bool), ExpiredAt: sparse(list(int)) }),
   },
   'Agentless.Poll': {
     args: pollRequest,

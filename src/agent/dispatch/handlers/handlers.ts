@@ -33,7 +33,7 @@ import { caHandlers, type LeaderCa } from './ca-handlers.ts'
 import { skipEntryHandlers } from './entry-steps.ts'
 import { keyringOperation } from './keyring-handlers.ts'
 import { operatorHandlers } from './operator.ts'
-import { renewalBatchHandler } from './renewal-batch.ts'
+import { type ReviveLease, renewalBatchHandler } from './renewal-batch.ts'
 import type { Snapshots } from './snapshots.ts'
 
 /** Services of the leader, called only while this server leads. */
@@ -65,6 +65,7 @@ interface HandlingServer {
   acls: ServerAcls
   rpc: OpenDispatch
   leader: Leader
+  agentless: { reviveLease: ReviveLease | undefined }
   self: Pick<Self, 'diagnostics' | 'denials'>
 }
 
@@ -105,7 +106,7 @@ export function serverHandlers({ config, host, disk, tls, callers }: HandlersDep
     ...loginHandlers({ primaryDatacenter, host, store, replica, validators, env, call, log: log.named('login') }),
     ...bootstrapHandlers({ config, store, replica, pools, validators, env, authorize, ca, tls }),
     ...caHandlers({ config, authorize, ca }),
-    'Agentless.ExtendAll': renewalBatchHandler(rpc.gate, callers),
+    'Agentless.ExtendAll': renewalBatchHandler(rpc.gate, callers, components.agentless.reviveLease),
     'KVS.Restore': rpc.kvRestores.restore,
     'Operator.Diagnose': async (request) => ({
       Report: JSON.stringify(await components.self.diagnostics.report(request)),

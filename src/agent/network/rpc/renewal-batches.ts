@@ -3,12 +3,17 @@
  * (docs/internals/agentless.md#batches-of-renewals). The busier the two agents are, the less each renewal thus costs
  * them. It sits below retries, hedging, rate limits and metrics, which still apply to each caller.
  *
- * The leader serves only the usual renewals of a batch, which make it wait for nothing. Every other one is then sent
- * alone, and gets its own result or error.
+ * The leader serves only the usual renewals of a batch, which make it wait for nothing. Those whose leases have expired
+ * follow in a second batch, which waits for their write. Every other one is sent alone, and gets its own result or error.
  */
-import type { Instant, Millis } from '../../../base/text/units.ts'
+import type { Index, Instant, Millis } from '../../../base/text/units.ts'
 import type { Cancel, Host } from '../../../host/host.ts'
-import { BATCHED_RENEWALS_MAX, type ExtendReply, type RenewRequest } from '../../../model/catalog/agentless.ts'
+import {
+  BATCHED_RENEWALS_MAX,
+  type ExtendAllReply,
+  type ExtendReply,
+  type RenewRequest,
+} from '../../../model/catalog/agentless.ts'
 import type { Args, Method, Reply } from '../../../model/rpc.ts'
 import { type CallOptions, ConnectionLost, type Pool } from './pool.ts'
 
@@ -75,7 +80,7 @@ class Batcher {
     const latest = this.#latest
     const isBusy = this.#unanswered >= UNANSWERED_MIN && this.#host.now() < (latest?.holdsUntil ?? 0)
     const isHeld = latest !== undefined && (isBusy || this.#waiting.length > 0)
-    if (!isHeld || options.signal?.aborted) return this.#track(this.#sendAlone(args, options), options)
+    if (!isHeld || options.signal?.aborted) return this.#sendFirst(args, options)
     return new Promise((resolve, reject) => {
       const waiter = { args, options, resolve, reject }
       this.#waiting.push(options.signal === undefined ? waiter : cancelable(waiter))
@@ -86,6 +91,16 @@ class Batcher {
 
   #sendAlone(args: RenewRequest, options: CallOptions): Promise<ExtendReply> {
     return this.#pool.call(this.address, 'Agentless.Extend', args, options)
+  }
+
+  async #sendFirst(args: RenewRequest, options: CallOptions): Promise<ExtendReply> {
+    const reply = await this.#track(this.#sendAlone(args, options), options)
+    const { ExpiredAt } = reply
+    if (!ExpiredAt || options.signal?.aborted) return reply
+    return new Promise((resolve, reject) => {
+      const waiter = { args, options, resolve, reject }
+      void this.#sendBatch([options.signal === undefined ? waiter : cancelable(waiter)], [ExpiredAt])
+    })
   }
 
   /** Lets later renewals wait for this call. */
@@ -109,16 +124,18 @@ class Batcher {
     const waiters = this.#take()
     const [first] = waiters
     if (first === undefined) return
-    if (waiters.length > 1) void this.#sendBatch(waiters, { timeoutMs: first.options.timeoutMs })
-    else first.resolve(this.#track(this.#sendAlone(first.args, first.options), first.options))
+    if (waiters.length > 1) void this.#sendBatch(waiters)
+    else first.resolve(this.#sendFirst(first.args, first.options))
   }
 
-  async #sendBatch(waiters: Waiter[], options: CallOptions): Promise<void> {
-    const batch = { Renewals: waiters.map(({ args }) => args) }
-    let renewed: boolean[] = []
+  /** @param ExpiredAt makes it a batch of revivals */
+  async #sendBatch(waiters: Waiter[], ExpiredAt?: Index[]): Promise<void> {
+    const batch = { Renewals: waiters.map(({ args }) => args), ...(ExpiredAt && { ExpiredAt }) }
+    const options = { timeoutMs: waiters[0]!.options.timeoutMs }
+    let reply: ExtendAllReply = { Renewed: [] }
     try {
-      const reply = this.#pool.call(this.address, 'Agentless.ExtendAll', batch, options)
-      renewed = (await this.#track(reply, options, waiters.length)).Renewed
+      const call = this.#pool.call(this.address, 'Agentless.ExtendAll', batch, options)
+      reply = await (ExpiredAt ? this.#count(call, waiters.length) : this.#track(call, options, waiters.length))
     } catch (error) {
       // Any other error is about the batch, for example after a rollback that gossip has yet to report.
       if (error instanceof ConnectionLost) {
@@ -126,8 +143,24 @@ class Batcher {
         return
       }
     }
-    for (const [at, { args, options, resolve }] of waiters.entries())
-      if (!options.signal?.aborted) resolve(renewed[at] === true ? RENEWED : this.#sendAlone(args, options))
+    const [expired, indexes]: [Waiter[], Index[]] = [[], []]
+    for (const [at, waiter] of waiters.entries()) {
+      if (waiter.options.signal?.aborted) continue
+      const index = ExpiredAt ? 0 : reply.ExpiredAt?.[at]
+      if (index) {
+        expired.push(waiter)
+        indexes.push(index)
+      } else waiter.resolve(reply.Renewed[at] === true ? RENEWED : this.#sendAlone(waiter.args, waiter.options))
+    }
+    if (expired.length > 0) await this.#sendBatch(expired, indexes)
+  }
+
+  /** Revivals show that the agent is busy, but no renewal waits for their write. */
+  #count<R>(reply: Promise<R>, renewals: number): Promise<R> {
+    this.#unanswered += renewals
+    return reply.finally(() => {
+      this.#unanswered -= renewals
+    })
   }
 
   #take(): Waiter[] {

@@ -12,6 +12,7 @@ import type { ExtendReply, RenewReply, RenewRequest } from '../../../model/catal
 import type { HealthCheck } from '../../../model/catalog/health.ts'
 import type { ResolveToken } from '../../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../../config/runtime.ts'
+import type { ReviveLease } from '../../dispatch/handlers/renewal-batch.ts'
 import type { Handlers, ImmediateHandlers } from '../../dispatch/routing.ts'
 import type { RaftState } from '../../raft/open.ts'
 import type { RunningLeader } from '../leader/open.ts'
@@ -42,21 +43,11 @@ export function agentlessHandlers(
   monitor: RunningMonitor,
 ): AgentlessHandlers {
   const { store } = raft
+  const renewOnce = renewing(config, store)
 
   async function renewerOf({ Token = '' }: RenewRequest): Promise<Renewer> {
     if (!config.agentless.leases) throw refused('leases are off: set proconsul.agentless.leases = true on all servers')
     return await resolveToken(Token)
-  }
-
-  function renewOnce<T>(
-    args: RenewRequest,
-    renewer: Renewer,
-    renew: (key: string, renewal: Renewal) => T,
-  ): T | 'unknown' {
-    const key = checkKey(args.Node, args.CheckID)
-    const check = store.read((txn) => authorizeRenewal(txn, key, args, renewer.authorizer))
-    if (check === undefined) return 'unknown'
-    return renew(key, { status: args.Status, output: storedOutput(config, check, args), renewer })
   }
 
   return {
@@ -104,11 +95,26 @@ export function agentlessHandlers(
   }
 }
 
-/** Serves the usual renewal, which is permitted and repeats the stored status. The handlers serve all others. */
+function renewing(config: AgentlessHandlersDeps['config'], store: RaftState['store']) {
+  return <T>(args: RenewRequest, renewer: Renewer, renew: (key: string, renewal: Renewal) => T): T | 'unknown' => {
+    const key = checkKey(args.Node, args.CheckID)
+    const check = store.read((txn) => authorizeRenewal(txn, key, args, renewer.authorizer))
+    if (check === undefined) return 'unknown'
+    return renew(key, { status: args.Status, output: storedOutput(config, check, args), renewer })
+  }
+}
+
+/**
+ * Serves the usual renewal, which is permitted and repeats the stored status, and tells which leases have expired. The
+ * handlers serve all others.
+ */
 export function immediateRenewals(
-  { raft: { replica }, resolveToken }: AgentlessServer,
+  { config }: AgentlessHandlersDeps,
+  { raft: { replica, store }, resolveToken }: AgentlessServer,
   monitor: RunningMonitor,
-): ImmediateHandlers {
+): { handlers: ImmediateHandlers; revive: ReviveLease } {
+  const renewOnce = renewing(config, store)
+
   /** These renewals pass no queue, so they start no lookup, and leave an invalid token to the handlers. */
   function knownRenewer(secret: string): Renewer | undefined {
     if (resolveToken.lookupTurns?.(secret) !== undefined) return undefined
@@ -120,14 +126,29 @@ export function immediateRenewals(
     }
   }
 
-  function renewSteady({ Token = '', Node, CheckID, Status, Output }: RenewRequest): RenewReply | undefined {
+  function extend({ Token = '', Node, CheckID, Status, Output }: RenewRequest): ExtendReply | undefined {
     const renewer = knownRenewer(Token)
     if (renewer === undefined || !replica.leaseHolds()) return undefined
-    return monitor.renewSteady(checkKey(Node, CheckID), { status: Status, output: Output, renewer })
-      ? RENEWED
-      : undefined
+    const key = checkKey(Node, CheckID)
+    if (monitor.renewSteady(key, { status: Status, output: Output, renewer })) return RENEWED
+    const ExpiredAt = monitor.tenure()?.leases?.expiredAt(key, renewer)
+    return ExpiredAt === undefined ? undefined : { Outcome: 'needs-write', ExpiredAt }
   }
-  return { 'Agentless.Renew': renewSteady, 'Agentless.Extend': renewSteady }
+
+  return {
+    handlers: {
+      'Agentless.Extend': extend,
+      'Agentless.Renew': (args) => (extend(args) === RENEWED ? RENEWED : undefined),
+    },
+    async revive(args) {
+      try {
+        return (await renewOnce(args, knownRenewer(args.Token ?? '')!, monitor.renew)) === 'renewed'
+      } catch {
+        // Its agent sends it again, and then gets the error.
+        return false
+      }
+    },
+  }
 }
 
 function storedOutput(config: AgentlessHandlersDeps['config'], check: HealthCheck, { Output }: RenewRequest): string {

@@ -6,6 +6,7 @@ import { Disposables } from '../../../base/disposables.ts'
 import type { Tenure } from '../../../core/agentless/tenure.ts'
 import type { Host } from '../../../host/host.ts'
 import { lazyModule } from '../../../host/process/descriptors.ts'
+import type { ReviveLease } from '../../dispatch/handlers/renewal-batch.ts'
 import type { ImmediateHandlers } from '../../dispatch/routing.ts'
 import type { ServerFeature } from '../../dispatch/server-feature.ts'
 import type { RunningLeader } from '../leader/open.ts'
@@ -16,6 +17,8 @@ type Server = Omit<MonitoringServer & AgentlessServer, 'leader'>
 
 export interface Agentless extends ServerFeature<keyof AgentlessHandlers> {
   immediateHandlers: ImmediateHandlers
+  /** Undefined unless leases are on. */
+  reviveLease: ReviveLease | undefined
   registering: RunningMonitor['registering']
   isProbed(key: string): boolean
   /** Call before the duty starts or a handler runs. */
@@ -39,7 +42,7 @@ export async function openAgentless(
     const { agentlessHandlers, immediateRenewals } = await import('./handlers.ts')
     monitor = openMonitor({ config, host, disposables }, server)
     if (isLeading) monitor.start()
-    return { handlers: agentlessHandlers(agent, server, monitor), renewals: immediateRenewals(server, monitor) }
+    return { handlers: agentlessHandlers(agent, server, monitor), renewals: immediateRenewals(agent, server, monitor) }
   })
 
   registerMetrics(host.metrics, () => monitor?.tenure())
@@ -62,7 +65,8 @@ export async function openAgentless(
       'Agentless.Monitors': async (args, context) => (await load()).handlers['Agentless.Monitors'](args, context),
       'Agentless.Status': async (args, context) => (await load()).handlers['Agentless.Status'](args, context),
     },
-    immediateHandlers: withLeases?.renewals ?? {},
+    immediateHandlers: withLeases?.renewals.handlers ?? {},
+    reviveLease: withLeases?.renewals.revive,
     registering: (checks) => monitor?.registering(checks),
     isProbed: (key) => monitor?.tenure()?.probes?.get(key)?.isCovered === true,
     attach(running) {
