@@ -30,7 +30,7 @@ ${COMMON_HELP}
   --build              only build the command; the build is cached until a source file changes
   --only mixed         the same as --rows mixed
   --only PART          the same as the subcommand PART: ${PART_NAMES}
-  --scale X            with agentless: multiplies its sizes (1). Its rows are load, cost, and steady: the start of load
+  --scale X            with agentless: multiplies its sizes (1). Its rows are in bench/agentless/README.md
 
 ${ROWS_HELP}
 

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import type { Disposables } from '../../src/base/disposables.ts'
 import type { Agent, Product } from '../table/agents.ts'
 import { nodeAddress } from '../table/data.ts'
-import { makeSecurity, startClient, startServers } from '../table/topologies.ts'
+import { makeSecurity, startClient, startServer, startServers } from '../table/topologies.ts'
 
 const INSTANCES_PER_NODE = 10
 const INSTANCES_PER_SERVICE = 20
@@ -24,11 +24,17 @@ export interface Cluster {
   token: string
 }
 
-/** Three secured, durable servers and a client agent. @param proconsul the servers' block of that name */
-export async function startCluster(disposables: Disposables, product: Product, proconsul?: object): Promise<Cluster> {
+/** Secured, durable servers and a client agent. @param proconsul the servers' block of that name */
+export async function startCluster(
+  disposables: Disposables,
+  product: Product,
+  proconsul?: object,
+  size: 1 | 3 = 3,
+): Promise<Cluster> {
   const security = await makeSecurity(disposables)
   const { managementToken } = security
-  const servers = await startServers(disposables, product, { ...security.server, proconsul }, managementToken)
+  const start = size === 1 ? startServer : startServers
+  const servers = [await start(disposables, product, { ...security.server, proconsul }, managementToken)].flat()
   const [leader, token] = [servers[0]!, randomUUID()]
   await security.createTokens(leader)
   await leader.api('PUT', '/v1/acl/policy', { Name: 'instance', Rules: RULES })

@@ -20,11 +20,16 @@ const SECONDS = 10
 const SERVED_SHARE_MIN = 0.99
 const EXPIRY_POLLS_MAX = 300
 
-export async function measureRevival(disposables: Disposables, plan: Plan): Promise<void> {
+export async function measureRevival(disposables: Disposables, plan: Plan, servers: 1 | 3): Promise<void> {
   const count = Math.round(plan.leases * LEASES_SHARE)
-  const cluster = await startCluster(disposables, await checkoutProduct(plan.serverConfig), {
-    agentless: { leases: true },
-  })
+  const cluster = await startCluster(
+    disposables,
+    await checkoutProduct(plan.serverConfig),
+    {
+      agentless: { leases: true },
+    },
+    servers,
+  )
   const leader = cluster.servers[0]!
   const instances = Array.from({ length: count }, (_, n) => instanceOf('lease', n, count))
   await registerInBulk(leader, {
@@ -54,15 +59,18 @@ export async function measureRevival(disposables: Disposables, plan: Plan): Prom
   const [{ lines }, after] = [await stop(), await raftOf(leader)]
   const share = renewed / (renewed + timedOut)
   const load = `${Math.round((count * 1000) / PERIOD_MS)} renewals a second, with a timeout of ${TIMEOUT_MS / 1000} s`
-  printSection(`${count} leases have expired. The first ${SECONDS} s of ${load}${verdict(share >= SERVED_SHARE_MIN)}`, [
-    `served: ${(100 * share).toFixed(1)}%; ${timedOut} timed out; ${failed} attempts failed`,
-    `served in each second: ${totals
-      .slice(1)
-      .map((total, at) => total - totals[at]!)
-      .join(', ')}`,
-    `the slowest that was served took ${delayMsMax.toFixed(0)} ms`,
-    `leases that are critical at the end: ${(await leader.api<unknown[]>('GET', '/v1/health/state/critical')).length}`,
-    `elections: ${after.term - before.term}; Raft entries: ${after.index - before.index}`,
-    ...lines,
-  ])
+  printSection(
+    `${count} leases have expired on ${servers === 1 ? 'one server' : 'three servers'}. The first ${SECONDS} s of ${load}${verdict(share >= SERVED_SHARE_MIN)}`,
+    [
+      `served: ${(100 * share).toFixed(1)}%; ${timedOut} timed out; ${failed} attempts failed`,
+      `served in each second: ${totals
+        .slice(1)
+        .map((total, at) => total - totals[at]!)
+        .join(', ')}`,
+      `the slowest that was served took ${delayMsMax.toFixed(0)} ms`,
+      `leases that are critical at the end: ${(await leader.api<unknown[]>('GET', '/v1/health/state/critical')).length}`,
+      `elections: ${after.term - before.term}; Raft entries: ${after.index - before.index}`,
+      ...lines,
+    ],
+  )
 }

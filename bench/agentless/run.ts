@@ -1,5 +1,6 @@
 /** `npm run bench -- agentless`: leases and external checks. See bench/agentless/README.md for the method. */
 import { cpus } from 'node:os'
+import type { Disposables } from '../../src/base/disposables.ts'
 import { requireTool } from '../load.ts'
 import { positiveInteger } from '../table/options.ts'
 import { scoped } from '../table/scoped.ts'
@@ -10,7 +11,13 @@ import { measureRevival } from './revival.ts'
 
 const FULL = { checks: 10_000, leases: 50_000, steadyMs: 60_000 }
 const STEADY_MS_MIN = 20_000
-const ROWS = { load: measureLoad, steady: measureSteadyState, revival: measureRevival, cost: measureCost }
+const ROWS = {
+  load: measureLoad,
+  steady: measureSteadyState,
+  revival: (disposables: Disposables, plan: Plan) => measureRevival(disposables, plan, 1),
+  'revival-of-three': (disposables: Disposables, plan: Plan) => measureRevival(disposables, plan, 3),
+  cost: measureCost,
+}
 
 export interface AgentlessOptions {
   pairs: string
@@ -26,7 +33,7 @@ export async function benchAgentless(options: AgentlessOptions): Promise<void> {
   const scale = Number(options.scale ?? 1)
   if (!(scale >= 0.001 && scale <= 100)) throw new Error(`--scale takes a number from 0.001 to 100`)
   const rows = options.rows?.split(',') ?? ['load', 'cost']
-  if (!rows.every((row) => Object.hasOwn(ROWS, row))) throw new Error('--rows takes load, steady, revival and cost')
+  if (!rows.every((row) => Object.hasOwn(ROWS, row))) throw new Error(`--rows takes ${Object.keys(ROWS).join(', ')}`)
   if (rows.includes('cost')) requireTool('wrk')
   const plan: Plan = {
     checks: Math.round(FULL.checks * scale),

@@ -181,8 +181,8 @@ export class Writes {
       for (const op of ops) {
         Ops.push(op)
         batch.push(write)
+        bytes += bytesOf(op)
       }
-      bytes += approximateBytes(ops)
       if (batch.length >= BATCH_WRITES_MAX || bytes >= BATCH_BYTES_MAX) break
     }
     if (batch.length === 0) return false
@@ -222,3 +222,6 @@ export class Writes {
     this.#context.log('info', 'deregistered service with critical health', fields)
   }
 }
+
+/** Walking the many fields of a check would cost nearly as much as applying it. */
+const bytesOf = (op: TxnOp) => (op.Check ? JSON.stringify(op.Check.Check).length : approximateBytes(op))

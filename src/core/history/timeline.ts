@@ -62,7 +62,7 @@ export class Timeline {
   /** Oldest first. The last one is open, and takes the new events. */
   readonly segments: Segment[]
   #nextNumber: number
-  /** The checks and tags that have changed lately. */
+  /** The checks and tags that have changed lately, in the order of their latest changes. */
   readonly #flapping = new Map<string, Flapping>()
   /** The size of the open segment without the changes of flapping checks, which do not fill it. */
   #filled = 0
@@ -152,7 +152,11 @@ export class Timeline {
     const header = { after, through: after, firstTime: time, lastTime: time, gap: '', mark } as const
     this.segments.push({ ...header, number: this.#nextNumber++, bytes: 0, events: new Set() })
     this.#filled = 0
-    for (const [key, { latest }] of this.#flapping) if (time - latest.Time > FLAP_WINDOW_MS) this.#flapping.delete(key)
+    for (const [key, { latest }] of this.#flapping) {
+      // After a step back of the clock, one from the future would keep all others.
+      if (Math.abs(time - latest.Time) <= FLAP_WINDOW_MS) break
+      this.#flapping.delete(key)
+    }
   }
 
   /** The change of a flapping check or tag replaces its previous one in the open segment, and counts it. */
@@ -163,10 +167,12 @@ export class Timeline {
       return event
     }
     const known = this.#flapping.get(key)
+    this.#flapping.delete(key)
     if (known === undefined || event.Time - known.latest.Time > FLAP_WINDOW_MS) {
       this.#flapping.set(key, { changes: 1, latest: event })
       return event
     }
+    this.#flapping.set(key, known)
     const { latest } = known
     const isFlapping = ++known.changes > FLAP_CHANGES
     known.latest = isFlapping ? { ...event, Repeats: latest.Repeats + 1, Since: latest.Since || latest.Time } : event

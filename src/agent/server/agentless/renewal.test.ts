@@ -15,7 +15,7 @@ async function renew(extension: string | Error): Promise<string[]> {
     if (extension instanceof Error) throw extension
     return { Outcome: extension }
   }
-  const outcome = await renewLease({ call } as Pick<Caller, 'call'>, ARGS).then(
+  const outcome = await renewLease({ call, peek: () => undefined } as Caller, ARGS).then(
     ({ Outcome }) => Outcome,
     (error: Error) => error.message,
   )

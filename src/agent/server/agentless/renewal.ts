@@ -8,12 +8,12 @@ import { kindOf } from '../../../model/errors.ts'
 import type { CallContext, Caller } from '../../../model/rpc.ts'
 
 export async function renewLease(
-  caller: Pick<Caller, 'call'>,
+  caller: Pick<Caller, 'call' | 'peek'>,
   args: RenewRequest,
   context?: CallContext,
 ): Promise<RenewReply> {
   try {
-    const { Outcome } = await caller.call('Agentless.Extend', args, context)
+    const { Outcome } = caller.peek('Agentless.Extend', args) ?? (await caller.call('Agentless.Extend', args, context))
     if (Outcome !== 'needs-write') return { Outcome }
   } catch (error) {
     // An outdated leader may lack the method, and would still expire the lease.
