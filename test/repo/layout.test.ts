@@ -19,7 +19,7 @@ const EVERY_TOOL = ['api', 'client', 'model', 'base', 'host', 'cli']
 /** What each tool imports beyond that. It is code of the agent where the tool must decide exactly as an agent does. */
 const TOOLS: Record<string, string[]> = {
   'tools/apply': ['tools/apply/core', 'agent/acl', 'agent/mesh', 'core/discovery-chain', 'core/gossip'],
-  'tools/teams': ['tools/apply/core', 'core/acl', 'core/gossip'],
+  'tools/teams': ['core/acl', 'core/gossip'],
   'tools/containers': ['tools/containers/core'],
   /** Runs the resolver itself if the agent cannot explain a name, and tries to join if the agent cannot. */
   'tools/doctor': [
