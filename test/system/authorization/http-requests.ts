@@ -78,6 +78,7 @@ const WITHOUT_ROWS = [
     'replicas',
     'top',
     'features',
+    'federation',
   ].map((path) => `GET /v1/operator/${path}`),
   ...['catalog/datacenters', 'coordinate/datacenters', 'coordinate/nodes', 'session/list', 'query', 'event/list']
     .concat(
