@@ -9,9 +9,10 @@ import { readFileSync } from 'node:fs'
 import { basename, resolve } from 'node:path'
 import { type Metafile, type OutputFile, transform } from 'esbuild'
 import { LAZY_PREFIX } from '../src/main/built/names.ts'
+import { planBundles } from './bundles.ts'
 
-/** The name of the loader's `Runtime` inside a chunk. */
-export const RUNTIME = '__runtime'
+/** The name of the loader's `Runtime` inside a chunk. It is short, because a start reads it thousands of times. */
+export const RUNTIME = '__rt'
 
 type Output = Metafile['outputs'][string]
 
@@ -25,19 +26,29 @@ const COMMONJS_EXPORTS = /export default (require_\w+\(\));\n$/
 const DYNAMIC_IMPORT = /\bimport\("(\.\/[\w.-]+)"\)/g
 const NAMED_IMPORT_OF_BUILTIN = /\b(import\{[\w$, ]*\}from")(node:)/g
 
-/** @returns the source of each chunk, by its name */
+/** @returns the source of each chunk and bundle, by its name */
 export async function toChunks(files: OutputFile[], metafile: Metafile, root: string): Promise<Map<string, Buffer>> {
   const outputs = new Map(Object.entries(metafile.outputs).map(([path, output]) => [chunkName(path), output]))
   const dependenciesOf = makeDependencies(outputs)
+  const bundles = planBundles(outputs, dependenciesOf)
   const converted = files.map(async ({ path, text }) => {
     const name = chunkName(path)
     const output = outputs.get(name)!
     checkExports(output, root)
     const body = await withoutExternalImports(linkChunks(text, dependenciesOf), output)
-    return [name, Buffer.from(toAscii(`(function(${RUNTIME},__module,require){"use strict";${body}\n})`))] as const
+    const loads = bundles.filter(({ entries }) => entries.includes(name)).map((bundle) => loadOf(bundle.name))
+    return [name, toAscii(loads.join('') + body)] as const
   })
-  return new Map(await Promise.all(converted))
+  const bodies = new Map(await Promise.all(converted))
+  for (const { name, chunks } of bundles) {
+    const functions = chunks.map((chunk) => `"${chunk}":${functionOf(bodies.get(chunk)!)}`)
+    bodies.set(name, `${RUNTIME}.define({${functions.join()}})`)
+  }
+  return new Map(bodies.entries().map(([name, body]) => [name, Buffer.from(functionOf(`"use strict";${body}`))]))
 }
+
+const functionOf = (body: string) => `(function(${RUNTIME},__module,require){${body}\n})`
+const loadOf = (chunk: string) => `${RUNTIME}.load("${chunk}");`
 
 /** @returns a function that gives all chunks that are loaded with a chunk */
 function makeDependencies(outputs: Map<string, Output>): (chunk: string) => Set<string> {
@@ -63,7 +74,7 @@ function linkChunks(text: string, dependenciesOf: (chunk: string) => Set<string>
   return text
     .replace(LEADING_IMPORT, (_, names: string | undefined, path: string) => {
       const chunk = chunkName(path)
-      const load = `${RUNTIME}.load("${chunk}");`
+      const load = loadOf(chunk)
       if (names === undefined && loaded.has(chunk)) return ''
       for (const dependency of dependenciesOf(chunk)) loaded.add(dependency)
       return names === undefined ? load : `const{${names.replaceAll(' as ', ':')}}=${load}`

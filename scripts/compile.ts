@@ -1,90 +1,81 @@
 /**
- * Writes the V8 code caches of the command's chunks (command.ts) after a warm-up: an agent on 127.0.0.1 and a few
- * commands against it. Functions that the warm-up does not call are compiled on first use.
+ * Writes the V8 code caches of the command's chunks (command.ts). Reading a function from a cache takes a sixth of the
+ * time of compiling it, but is wasted if it is never called. So what an agent loads at its start, the bundles and the
+ * large libraries have only the functions that a warm-up has called (warm-up.ts). Any other chunk is loaded because it
+ * is about to be used, and has all.
  *
  *   node FLAGS compile.ts FOLDER BUILD
  */
 import { writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
-import { setTimeout as wait } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
 import { Script } from 'node:vm'
-import type { Io } from '../src/cli/command.ts'
 import { makeLoader } from '../src/main/built/loader.ts'
 import { chunksFile, codeCacheFile, START, sourcesMember } from '../src/main/built/names.ts'
-import { encodePack, packOnDisk } from '../src/main/built/pack.ts'
+import { encodePack, type Pack, packOnDisk } from '../src/main/built/pack.ts'
 import type * as main from '../src/main/main.ts'
-import { freePorts } from './free-ports.ts'
+import { BUNDLE_PREFIX } from './bundles.ts'
+import { type Program, warmUpCluster, warmUpDevAgent } from './warm-up.ts'
 
-const PAUSE_MS = 20
+/** A larger chunk is a library or a generated schema, of which little is used. */
+const WHOLE_BYTES_MAX = 64_000
 
 const folder = resolve(process.argv[2]!)
 const start = join(folder, START)
 const build = process.argv[3]!
-const chunks = packOnDisk(join(folder, chunksFile(build)))
-const scripts = new Map<string, Script>()
+const pack = packOnDisk(join(folder, chunksFile(build)))
 
-/** Each loader evaluates its own copy of the modules, as a new process would. */
-const newLoader = () =>
-  makeLoader({
-    filename: start,
-    chunks,
-    cache: {
-      read: () => undefined,
-      onCompiled: (chunk, script) => void scripts.set(chunk, scripts.get(chunk) ?? script),
-    },
-    require: createRequire(start),
-  })
-
-const output: string[] = []
-const io: Io = {
-  out: (line) => void output.push(line),
-  outBytes: (bytes) => void output.push(String(bytes)),
-  err: (line) => void output.push(line),
-  stdin: () => new Uint8Array(0),
-  env: {},
+/** For the processes that load the chunks of a bundle one by one, such as read workers. */
+const withoutBundles: Pack = {
+  ...pack,
+  read: (name) => (name.startsWith(BUNDLE_PREFIX) ? Buffer.from('() => {}') : pack.read(name)),
 }
 
-async function warmUpAgent(): Promise<void> {
-  const { main: run } = newLoader().load('main') as typeof main
-  const [http, ...others] = await freePorts(5)
-  const ports = ['dns', 'server', 'serf-lan', 'serf-wan'].map((name, i) => `-${name}-port=${others[i]}`)
-  const local = [
-    '-bind=127.0.0.1',
-    '-client=127.0.0.1',
-    '-node=built',
-    `-http-port=${http}`,
-    '-grpc-port=-1',
-    '-grpc-tls-port=-1',
-    ...ports,
-  ]
-  const ended = run(['agent', '-dev', ...local], io).then((code) => {
-    throw new Error(`the agent exited with ${code}:\n${output.join('\n')}`)
-  })
-  const runCommand = (...words: string[]) => run(words, { ...io, env: { CONSUL_HTTP_ADDR: `127.0.0.1:${http}` } })
-  const put = async () => {
-    while ((await runCommand('kv', 'put', 'colour', 'green')) !== 0) await wait(PAUSE_MS)
-  }
-  await Promise.race([put(), ended])
-  for (const words of [
-    ['kv', 'get', 'colour'],
-    ['kv', 'history', 'colour'],
-    ['members'],
-    ['catalog', 'services'],
-    ['event', '-name=built', '-service=.'],
-    ['acl', 'token', 'list'],
-    ['version'],
-  ]) {
-    await Promise.race([runCommand(...words), ended])
+const warmed = new Map<string, Script>()
+const ofStarts = new Set<string>()
+
+/** Each run evaluates its own copy of the modules, as a new process would. V8 shares their compiled functions. */
+function programOf(chunks: Pack): Program {
+  return (argv, io) => {
+    let isStarting = argv[0] === 'agent'
+    function onCompiled(chunk: string, script: Script): void {
+      if (chunk.startsWith(BUNDLE_PREFIX) && chunks === withoutBundles) return
+      if (!warmed.has(chunk)) warmed.set(chunk, script)
+      if (isStarting) ofStarts.add(chunk)
+    }
+    function out(line: string): void {
+      isStarting &&= !line.includes('Consul agent running!')
+      io.out(line)
+    }
+    const cache = { read: () => undefined, onCompiled }
+    const loader = makeLoader({ filename: start, chunks, cache, require: createRequire(start) })
+    return (loader.load('main') as typeof main).main(argv, { ...io, out })
   }
 }
 
-await warmUpAgent()
-const caches = new Map<string, Uint8Array>()
-for (const chunk of chunks.names()) {
-  if (chunk.endsWith(sourcesMember(''))) continue
-  const script = scripts.get(chunk) ?? new Script(chunks.read(chunk)!.toString('latin1'))
-  caches.set(chunk, script.createCachedData())
+/** The flag is restored at once, because a cache is valid only under the flags with which it is written. */
+function compileWhole(source: string): Script {
+  setFlagsFromString('--no-lazy')
+  const script = new Script(source)
+  setFlagsFromString('--lazy')
+  return script
 }
+
+function scriptOf(chunk: string): Script {
+  const source = pack.read(chunk)!.toString('latin1')
+  const isPartial = ofStarts.has(chunk) || chunk.startsWith(BUNDLE_PREFIX) || source.length > WHOLE_BYTES_MAX
+  return isPartial ? (warmed.get(chunk) ?? new Script(source)) : compileWhole(source)
+}
+
+// Each agent listens for the signals of this process.
+process.setMaxListeners(0)
+await Promise.all([
+  warmUpDevAgent(programOf(pack)),
+  warmUpDevAgent(programOf(withoutBundles)),
+  warmUpCluster(programOf(pack)),
+])
+const chunks = pack.names().filter((name) => !name.endsWith(sourcesMember('')))
+const caches = new Map(chunks.map((chunk) => [chunk, scriptOf(chunk).createCachedData()]))
 writeFileSync(join(folder, codeCacheFile(build)), encodePack(caches))
 process.exit()

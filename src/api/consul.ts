@@ -31,7 +31,6 @@ import { makeTxn, type Txn } from './endpoints/txn.ts'
 import { type KV, makeKV } from './kv/kv.ts'
 import { type KVReplications, makeKVReplications } from './kv/replication.ts'
 import type { Announced, AnnounceOptions } from './services/announce.ts'
-import { announce } from './services/announce-on-agent.ts'
 import type { DiscoverOptions, Discovery } from './services/discover.ts'
 import {
   type AgentRoute,
@@ -46,7 +45,7 @@ import { RETRIED_TIMEOUT_MS } from './transport/timeouts.ts'
 import type { WithTokenSource } from './transport/token.ts'
 import { type FollowedRead, type FollowOptions, followMany } from './watching/follow-many.ts'
 import type { Live, LiveOptions } from './watching/live.ts'
-import { runWatch, type WatchPlan, type WatchRun } from './watching/watch.ts'
+import type { WatchPlan, WatchRun } from './watching/watch.ts'
 import type { WatchKeyOptions } from './watching/watch-key.ts'
 import type { WatchPrefixOptions } from './watching/watch-prefix.ts'
 
@@ -137,7 +136,7 @@ export function makeConsul(options: WithTokenSource<ClientOptions> = {}, routes?
     history: makeHistory(caller),
     callers: makeCallers(caller),
     agent,
-    watch: (plan, run) => runWatch(caller, plan, run),
+    watch: async (plan, run) => (await import('./watching/watch.ts')).runWatch(caller, plan, run),
     session,
     keyring: makeKeyring(caller),
     status: makeStatus(caller),
@@ -165,7 +164,7 @@ export function makeConsul(options: WithTokenSource<ClientOptions> = {}, routes?
       (await helpers()).acquireSemaphore({ kv, session }, prefix, limit, callOptions),
     announce: async (service, callOptions) =>
       callOptions?.node === undefined
-        ? announce(caller, agent, service, retried(callOptions))
+        ? (await import('./services/announce-on-agent.ts')).announce(caller, agent, service, retried(callOptions))
         : (await helpers()).announceOnNode(catalog, callOptions.node, service, retried(callOptions)),
     discover: async (service, callOptions) => (await helpers()).discover(caller, health, service, retried(callOptions)),
     watchPrefix: async (prefix, callOptions) => (await helpers()).watchPrefix(caller, kv, prefix, retried(callOptions)),

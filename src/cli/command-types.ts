@@ -1,10 +1,9 @@
 /** Types of CLI commands, their flags and their I/O. */
 import type { FlagSpec } from '../base/go/flags.ts'
-import type { Log } from '../base/logging/log.ts'
-import type { Outputs } from './output-queue.ts'
+import type { Redirectable } from './output-queue.ts'
 
 /** A command's access to the process: standard streams and environment. */
-export interface Io {
+export interface Io extends Redirectable {
   /** Writes a line to stdout. On a terminal, control characters other than newline and tab are escaped. */
   out(line: string): void
   /** Writes raw bytes to stdout. */
@@ -16,12 +15,6 @@ export interface Io {
   isOutClosed?(): boolean
   /** Shows a line of progress in place of the previous one; "" removes it. Absent unless stderr is a terminal. */
   status?(text: string): void
-  /**
-   * From now on, `out` and `err` never wait for their reader or disk (output-queue.ts). Absent if they never do.
-   * @param log receives the report of a gap in the output
-   * @param dropped called for each line that is dropped
-   */
-  stopBlocking?(log: Log, dropped?: () => void): Outputs
   /** Reads all of stdin. */
   stdin(): Uint8Array
   env: Readonly<Record<string, string | undefined>>

@@ -51,21 +51,26 @@ export function makeObserver(io: Pick<Io, 'err'>): Observer {
   }
 
   /** A slow request proves nothing, but a running agent responds to `GET /` at once, without a token or a leader. */
-  function probe(transport: Transport, { url }: ApiRequest, signal: AbortSignal): void {
-    if (hasProbed) return
+  function probe(transport: Transport, { url }: ApiRequest): AbortController | undefined {
+    if (hasProbed) return undefined
     hasProbed = true
+    const probing = new AbortController()
     const timer = setTimeout(() => io.err(SILENT_AGENT_HINT), SILENCE_MS).unref()
     const responded = () => clearTimeout(timer)
     const root = url.slice(0, url.indexOf('/v1/') + 1)
-    transport({ method: 'GET', url: root, headers: {}, signal }).then(responded, responded)
+    transport({ method: 'GET', url: root, headers: {}, signal: probing.signal }).then(responded, responded)
+    return probing
   }
 
   return {
     intercept: (transport) => async (request) => {
       hasWritten ||= request.method !== 'GET' && !request.url.includes(AUTHORIZE_PATH)
-      const ended = new AbortController()
+      let probing: AbortController | undefined
+      const onSilence = () => {
+        probing = probe(transport, request)
+      }
       const blocks = /[?&](?:index|hash)=/.test(request.url)
-      const timer = blocks ? undefined : setTimeout(probe, SILENCE_MS, transport, request, ended.signal).unref()
+      const timer = blocks ? undefined : setTimeout(onSilence, SILENCE_MS).unref()
       try {
         const response = await transport(request)
         failure = undefined
@@ -76,7 +81,7 @@ export function makeObserver(io: Pick<Io, 'err'>): Observer {
         throw error
       } finally {
         clearTimeout(timer)
-        if (hasProbed) ended.abort()
+        probing?.abort()
       }
     },
 

@@ -21,8 +21,25 @@ export type Output = StreamQueue | QueuedFile
 
 export type Outputs = Partial<Record<1 | 2, Output | undefined>>
 
+export interface Redirectable {
+  /** Makes `out` and `err` write to these queues. Commands call `stopBlocking`. */
+  writeThrough?(outputs: Outputs): void
+}
+
+/**
+ * Makes `io.out` and `io.err` queue their lines from now on, if they are those of the process.
+ * @param log receives the report of a gap in the output
+ * @param dropped called for each line that is dropped
+ */
+export function stopBlocking(io: Redirectable, log: Log, dropped?: () => void): Outputs {
+  if (io.writeThrough === undefined) return {}
+  const outputs = queueOutputs(log, dropped)
+  io.writeThrough(outputs)
+  return outputs
+}
+
 /** A descriptor without a queue, such as /dev/null, is written directly. */
-export function queueOutputs(log: Log, dropped?: () => void): Outputs {
+function queueOutputs(log: Log, dropped?: () => void): Outputs {
   const resumed = (lines: number) => log.warn('dropped log lines while their reader was stalled', { lines })
   const queue = (fd: 1 | 2, losses: OutputLosses) =>
     statOf(fd)?.isFile() ? queueFile(fd, log, losses) : queueStream(fd, losses)

@@ -1,9 +1,9 @@
 /**
- * HTTPS requests of the API client: node:http over connections that host/tls/tls.ts has verified before a request is
- * written.
+ * HTTPS requests of the API client, over connections that host/tls/tls.ts has verified before a request is written.
  */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import { connect, type Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { makePool, openRequest } from '../host/http-client/node-http.ts'
 import { type TlsClientOptions, upgradeToTls } from '../host/tls/tls.ts'
 
@@ -29,19 +29,28 @@ const HTTPS_PORT = 443
  */
 const clients = new WeakMap<ClientOptions, { tls: Omit<TlsClientOptions, 'host'>; pool: Agent | undefined }>()
 
-/** @param socket an open connection to use, such as a tunnel through a proxy */
-export function openHttps(settings: RequestOptions, options: ClientOptions, socket?: Socket): ClientRequest {
+function clientOf(options: ClientOptions) {
   const client = clients.get(options) ?? { tls: tlsOf(options.tls), pool: options.keepAlive ? makePool() : undefined }
   clients.set(options, client)
+  return client
+}
+
+/** @param socket an open connection to use, such as a tunnel through a proxy */
+export function connectTls(settings: RequestOptions, options: ClientOptions, socket?: Socket): Promise<Duplex> {
   const { socketPath: path, signal = new AbortController().signal } = settings
   const [host, port] = [settings.host ?? 'localhost', Number(settings.port ?? HTTPS_PORT)]
   const dial = () => (path === undefined ? connect({ host, port, noDelay: true }) : connect({ path }))
+  return upgradeToTls(socket ?? dial().on('error', () => {}), { ...clientOf(options).tls, host }, signal)
+}
+
+/** @param socket as for `connectTls` */
+export function openHttps(settings: RequestOptions, options: ClientOptions, socket?: Socket): ClientRequest {
   return openRequest({
     ...settings,
     defaultPort: HTTPS_PORT,
-    pool: socket === undefined ? client.pool : undefined,
+    pool: socket === undefined ? clientOf(options).pool : undefined,
     createConnection(_, done) {
-      upgradeToTls(socket ?? dial().on('error', () => {}), { ...client.tls, host }, signal).then(
+      connectTls(settings, options, socket).then(
         (verified) => done(null, verified),
         (error: Error) => done(error, undefined as never),
       )

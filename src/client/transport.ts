@@ -1,9 +1,9 @@
 /**
- * API transport over `node:http`, used by the CLI. Supports Unix sockets and client certificates, and uses the error
- * messages of Go's HTTP client because scripts match them.
+ * The API transport for Node.js, used by the CLI. Supports Unix sockets and client certificates, and uses the error
+ * messages of Go's HTTP client because scripts match them. Streams and reused connections go through `node:http`.
  */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
-import type { Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import { setImmediate } from 'node:timers/promises'
 import type { ApiRequest, ApiResponse, Transport } from '../api/transport/client.ts'
 import { systemErrorMessage } from '../base/errno.ts'
@@ -12,6 +12,7 @@ import { joinHostPort } from '../base/net/host-port.ts'
 import { makePool, openRequest, readBody, send } from '../host/http-client/node-http.ts'
 import { alertOf } from '../host/tls/alerts.ts'
 import type { TlsOptions } from './https.ts'
+import { sendSingle } from './single-request.ts'
 
 export type { TlsOptions }
 
@@ -59,6 +60,7 @@ async function withUrlCredentials(request: ApiRequest): Promise<ApiRequest> {
 
 /** The same limit as Go's client. */
 const REDIRECTS_MAX = 10
+const HTTP_PORT = 80
 
 async function sendOnce(request: ApiRequest, options: TransportOptions): Promise<ApiResponse> {
   const target = splitUrl(request.url)
@@ -68,7 +70,7 @@ async function sendOnce(request: ApiRequest, options: TransportOptions): Promise
       options.socket === undefined && !isLoopbackIp(target.host)
         ? await dialRoute(request, target, options.env)
         : undefined
-    const settings: RequestOptions = {
+    const settings = {
       method: request.method,
       path: route?.path ?? target.path,
       headers: { 'Accept-Encoding': 'identity', ...route?.headers, ...request.headers },
@@ -76,8 +78,16 @@ async function sendOnce(request: ApiRequest, options: TransportOptions): Promise
       ...(options.socket === undefined
         ? { host: target.host, port: target.port === '' ? undefined : Number(target.port) }
         : { socketPath: options.socket, headers: { Host: '127.0.0.1', ...request.headers } }),
+    } satisfies RequestOptions
+    const isHttps = request.url.startsWith('https:')
+    const { body = '' } = request
+    if (!options.keepAlive && !request.streamed && isWhole(body)) {
+      const socket = isHttps
+        ? await (await import('./https.ts')).connectTls(settings, options, route?.socket)
+        : (route?.socket ?? connectPlain(settings))
+      return await sendSingle(socket, { ...settings, authority: target.authority, body })
     }
-    const sent = request.url.startsWith('https:')
+    const sent = isHttps
       ? (await import('./https.ts')).openHttps(settings, options, route?.socket)
       : openPlain(settings, options, route?.socket)
     // As in Go's client, a write moves to another connection only while none of it has been sent.
@@ -96,6 +106,12 @@ async function sendOnce(request: ApiRequest, options: TransportOptions): Promise
     throw failure(request, goReason(error, target.host, options.socket), error)
   }
   return sendOnce(request, options)
+}
+
+const isWhole = (body: ApiRequest['body']) => typeof body === 'string' || body instanceof Uint8Array
+
+function connectPlain({ socketPath: path, host, port }: RequestOptions): Socket {
+  return path === undefined ? connect({ host: host!, port: Number(port ?? HTTP_PORT) }) : connect({ path })
 }
 
 /** Node notices that an idle connection was closed only when it polls for I/O, which it does between two immediates. */
@@ -120,7 +136,7 @@ async function dialRoute({ url, signal }: ApiRequest, { host, port }: Target, en
     const { dialTcp } = await import('../host/net/dial.ts')
     return {
       socket: await dialTcp(
-        { host, port: Number(port) || (url.startsWith('https:') ? 443 : 80) },
+        { host, port: Number(port) || (url.startsWith('https:') ? 443 : HTTP_PORT) },
         DIAL_MS,
         abortSignal,
       ),
@@ -162,7 +178,7 @@ function redirected(request: ApiRequest, { status, header }: ApiResponse): ApiRe
   if (location === null || location === '') return undefined
   const asGet = REDIRECT_AS_GET.has(status)
   // A streamed body cannot be sent again.
-  const canResend = typeof request.body === 'string' || request.body instanceof Uint8Array || request.body === undefined
+  const canResend = request.body === undefined || isWhole(request.body)
   if (!asGet && !(REDIRECT_UNCHANGED.has(status) && canResend)) return undefined
   const url = resolveLocation(request.url, location)
   const { headers, method, body, ...others } = request
@@ -192,7 +208,6 @@ function resolveLocation(url: string, location: string): string {
 let plainPool: Agent | undefined
 
 function openPlain(settings: RequestOptions, { keepAlive }: TransportOptions, socket?: Socket): ClientRequest {
-  // Most commands make a single request and do not need keep-alive.
   if (keepAlive) plainPool ??= makePool()
   return openRequest({ ...settings, socket, pool: keepAlive ? plainPool : undefined })
 }
@@ -206,6 +221,8 @@ async function exchange(sent: ClientRequest, request: ApiRequest): Promise<ApiRe
 }
 
 interface Target {
+  /** The host and port as they were written. */
+  authority: string
   host: string
   port: string
   path: string
@@ -217,7 +234,7 @@ function splitUrl(url: string): Target {
   const slash = rest.indexOf('/')
   const authority = rest.slice(0, slash)
   const [, host = '', port = ''] = /^(\[[^\]]*\]|[^:]*)(?::(.*))?$/s.exec(authority) ?? [undefined, authority]
-  return { host: host.replace(/^\[|\]$/g, ''), port, path: rest.slice(slash) }
+  return { authority, host: host.replace(/^\[|\]$/g, ''), port, path: rest.slice(slash) }
 }
 
 const PORT_MAX = 65535

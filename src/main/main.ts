@@ -8,7 +8,7 @@
  */
 import { escapeControlsInLines } from '../base/text/controls.ts'
 import { type Command, fail, type Io } from '../cli/command.ts'
-import { type Output, type Outputs, queueOutputs } from '../cli/output-queue.ts'
+import type { Output, Outputs } from '../cli/output-queue.ts'
 import { withoutSecrets } from '../cli/secret-arguments.ts'
 import { makeStatusLine } from '../cli/status-line.ts'
 import { inheritance, recordInheritance } from '../host/process/inheritance.ts'
@@ -184,9 +184,8 @@ function processIo(encode: (text: string) => Uint8Array = Buffer.from): Io {
     isTerminal: terminals[1],
     isOutClosed: () => isOutClosed,
     status: statusLine?.show,
-    stopBlocking(log, dropped) {
-      queues = queueOutputs(log, dropped)
-      return queues
+    writeThrough(outputs) {
+      queues = outputs
     },
     stdin: readAll,
     env: process.env,

@@ -304,6 +304,7 @@ function hasDotName(url: string): boolean {
 
 /** Bytes that are not valid UTF-8 are represented as lone surrogates (base/text/text.ts). */
 function escapeBytes(text: string): string {
+  if (text.isWellFormed()) return encodeURIComponent(text)
   return text
     .split(/(\p{Surrogate}+)/u)
     .map((part, at) => {

@@ -2,6 +2,7 @@
  * The outputs of the agent's log: the standard streams, the log file and syslog. Each has a queue. What is left in it goes
  * to the next program at a restart, and is reported as lost at an exit.
  */
+
 import { stat } from 'node:fs/promises'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import type { Level, Log } from '../../base/logging/log.ts'
@@ -9,7 +10,7 @@ import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { Backlog, QueuedOutput } from '../../host/disk/line-queue.ts'
 import type { EventFile, EventFileOptions } from '../../host/host.ts'
 import type { Io } from '../command.ts'
-import { isOpenAs, type Outputs } from '../output-queue.ts'
+import { isOpenAs, type Outputs, stopBlocking } from '../output-queue.ts'
 import type { StreamQueue } from '../stream-queue.ts'
 import { type LogFile, openLogFile } from './log-file.ts'
 import { makeOutputFolders } from './output-paths.ts'
@@ -40,7 +41,7 @@ export class LogOutputs {
 
   constructor(deps: LogOutputsDeps) {
     this.#deps = deps
-    this.#standard = deps.io.stopBlocking?.(deps.log, deps.dropped) ?? {}
+    this.#standard = stopBlocking(deps.io, deps.log, deps.dropped)
     const { 1: stdout, 2: stderr } = this.#standard
     // Standard error is finished first, since its losses are reported on standard output.
     for (const [name, output] of [

@@ -5,6 +5,7 @@
 
 import { join } from 'node:path'
 import type { LoadedConfig } from '../../agent/config/build.ts'
+import { debugConfig } from '../../agent/config/debug/debug-config.ts'
 import { asyncLoader } from '../../agent/config/input/async-disk.ts'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { CONSUL_API_VERSION } from '../../agent/config/version.ts'
@@ -106,7 +107,6 @@ export async function runAgent(io: Io, { argv, loaded, carryOver, early }: Agent
     isResumed: carryOver.isRestart,
     async start() {
       let bannerShown = false
-      const { debugConfig } = await import('../../agent/config/debug/debug-config.ts')
       const identified = (nodeId: string, gossipEncrypted: boolean) => {
         showBanner(output, config, { nodeId, gossipEncrypted }, debugConfig(config, nodeId))
         bannerShown = true

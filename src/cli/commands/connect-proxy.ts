@@ -13,6 +13,7 @@ import { command, fail, type Io } from '../command.ts'
 import { boolFlag, stringFlag, stringsFlag } from '../flag-kinds.ts'
 import { HTTP_FLAGS } from '../http-flags.ts'
 import { aborted, interruptible } from '../interrupt.ts'
+import { stopBlocking } from '../output-queue.ts'
 import { PROXY_ID, SIDECAR_FOR, sidecarOf } from '../sidecar.ts'
 
 /** Retry interval after a failure to read the proxy's registration. */
@@ -70,7 +71,7 @@ const proxy = command({
       (record) => io.out(`    ${line(record, Date.now())}`),
       () => level,
     )
-    io.stopBlocking?.(log)
+    stopBlocking(io, log)
     const run = async (consul: Consul) => {
       io.out('==> Consul Connect proxy starting...')
       const options: ProxyFlags = { ...flags, env: io.env }

@@ -9,6 +9,7 @@ import { nodeHost } from '../../host/node.ts'
 import { openSyslog, type Syslog } from '../agent/syslog.ts'
 import { command, fail, type Io } from '../command.ts'
 import { interruptible } from '../interrupt.ts'
+import { stopBlocking } from '../output-queue.ts'
 import { loadSnapshotAgentConfig, type SnapshotAgentConfig } from './config.ts'
 import { backupsOf, openConnection, type SnapshotAgentDeps } from './connection.ts'
 import { runDaemon } from './daemon.ts'
@@ -85,7 +86,7 @@ function openLog(io: Io, { logLevel, secrets }: SnapshotAgentConfig, syslog: Sys
     () => logLevel,
   )
   for (const secret of secrets) log.secrets.hide(secret)
-  io.stopBlocking?.(log)
+  stopBlocking(io, log)
   return log
 }
 

@@ -51,6 +51,7 @@ export class ResponseReader implements ResponseHead {
   readonly #bodiless: boolean
   readonly #onChunk: (chunk: Uint8Array) => void
   readonly #limits: ResponseLimits
+  readonly #retains: (name: string) => boolean
   #lines = 0
   #state: State = 'status'
   #version = ''
@@ -64,14 +65,18 @@ export class ResponseReader implements ResponseHead {
   /** Bytes remaining in the body or in the current chunk. */
   #remaining = 0
 
-  /** @param onChunk receives the body in chunks, which are slices of the input */
-  constructor(method: string, onChunk: (chunk: Uint8Array) => void, limits = GO_LIMITS) {
+  /**
+   * @param onChunk receives the body in chunks, which are slices of the input
+   * @param retains selects the headers to keep, by lower-case name
+   */
+  constructor(method: string, onChunk: (chunk: Uint8Array) => void, limits = GO_LIMITS, retains = isRetained) {
+    this.#retains = retains
     this.#limits = limits
     this.#bodiless = method === 'HEAD'
     this.#onChunk = onChunk
   }
 
-  header(name: RetainedHeader): string | undefined {
+  header(name: string): string | undefined {
     return this.#headers.get(name)
   }
 
@@ -190,7 +195,7 @@ export class ResponseReader implements ResponseHead {
     const value = header.slice(colon + 1)
     if (!NAME.test(name) || CONTROL.test(value)) throw brokenConnection(`malformed MIME header line: ${quoted(header)}`)
     const lower = name.toLowerCase()
-    if (!isRetained(lower)) return
+    if (!this.#retains(lower)) return
     const decoded = textOf(trimmed(value))
     const before = this.#headers.get(lower)
     if (before === undefined) this.#headers.set(lower, decoded)
@@ -238,7 +243,7 @@ const RETAINED_HEADERS = [
 ] as const
 export type RetainedHeader = (typeof RETAINED_HEADERS)[number]
 
-function isRetained(name: string): name is RetainedHeader {
+function isRetained(name: string): boolean {
   return (RETAINED_HEADERS as readonly string[]).includes(name)
 }
 

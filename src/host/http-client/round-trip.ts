@@ -23,31 +23,31 @@ export function roundTrip(
   socket: Duplex,
   request: Uint8Array,
   reader: ResponseReader,
-  { signal, skipBody }: RoundTripOptions,
+  { signal, skipBody }: Partial<RoundTripOptions>,
 ): Promise<Received> {
   return new Promise((resolve, reject) => {
     const end = (error?: unknown) => {
       socket.off('data', data).off('error', end).off('end', ended).off('close', closed)
-      signal.removeEventListener('abort', stop)
+      signal?.removeEventListener('abort', stop)
       socket.pause()
       if (reader.headersDone) resolve({ response: reader, bodyError: error })
       else reject(error)
     }
-    const stop = () => end(signal.reason)
+    const stop = () => end(signal?.reason)
     const ended = () => end(reader.endsAtEof ? undefined : reader.eofError())
     const closed = () => end(reader.eofError())
     const data = (chunk: Buffer) => {
       const hadHeaders = reader.headersDone
       try {
-        if (reader.add(chunk) || (!hadHeaders && reader.headersDone && skipBody(reader))) end()
+        if (reader.add(chunk) || (!hadHeaders && reader.headersDone && skipBody?.(reader))) end()
       } catch (error) {
         end(error)
       }
     }
-    signal.addEventListener('abort', stop, { once: true })
+    signal?.addEventListener('abort', stop, { once: true })
     socket.on('data', data).on('error', end).on('end', ended).on('close', closed)
     socket.resume()
     socket.write(request)
-    if (signal.aborted) stop()
+    if (signal?.aborted) stop()
   })
 }

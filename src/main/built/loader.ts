@@ -19,6 +19,8 @@ export interface Runtime {
   load(chunk: string): unknown
   /** A dynamic import of a chunk. */
   import(chunk: string): Promise<unknown>
+  /** Called by a bundle, with the chunks that it has compiled together. Each still runs only when it is imported. */
+  define(chunks: Record<string, ChunkFunction>): void
 }
 
 export interface LoaderDeps {
@@ -44,8 +46,15 @@ type ChunkFunction = (runtime: Runtime, module: Module, require: LoaderDeps['req
 
 export function makeLoader({ filename, chunks, cache, require, substitute, loading }: LoaderDeps): Runtime {
   const modules = new Map<string, Module>()
+  /** The chunks of bundles that have yet to run. */
+  const defined = new Map<string, ChunkFunction>()
   const runtime: Runtime = {
-    url: process.getBuiltinModule('node:url').pathToFileURL(filename).href,
+    get url() {
+      return process.getBuiltinModule('node:url').pathToFileURL(filename).href
+    },
+    define(functions) {
+      for (const chunk of Object.keys(functions)) if (!modules.has(chunk)) defined.set(chunk, functions[chunk]!)
+    },
     resolve: (name) => process.getBuiltinModule('node:module').createRequire(filename).resolve(name),
     load(chunk) {
       const { exports, failure } = modules.get(chunk) ?? loading?.(() => evaluate(chunk)) ?? evaluate(chunk)
@@ -62,15 +71,21 @@ export function makeLoader({ filename, chunks, cache, require, substitute, loadi
   const requireLazily = (name: string) =>
     name.startsWith(LAZY_PREFIX) ? lazyBuiltin(name.slice(LAZY_PREFIX.length)) : require(name)
 
-  function evaluate(chunk: string): Module {
+  function compile(chunk: string): ChunkFunction {
     const source = chunks.read(chunk)?.toString('latin1')
     if (source === undefined) throw new Error(`the program has no chunk named ${chunk}`)
     const script = new Script(source, { filename: chunk, cachedData: cache.read(chunk) })
     if (script.cachedDataRejected !== false) cache.onCompiled?.(chunk, script)
+    return script.runInThisContext()
+  }
+
+  function evaluate(chunk: string): Module {
+    const run = defined.get(chunk) ?? compile(chunk)
+    defined.delete(chunk)
     const module: Module = {}
     modules.set(chunk, module)
     try {
-      ;(script.runInThisContext() as ChunkFunction)(runtime, module, requireLazily)
+      run(runtime, module, requireLazily)
     } catch (error) {
       module.failure = { error }
     }

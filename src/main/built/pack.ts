@@ -1,7 +1,9 @@
 /**
  * A pack is one file with many named members, each of which can be read alone. The built command has a pack of chunks,
- * and a pack of their code caches. The layout is the length of the index in four bytes, the index as JSON, and the
- * members.
+ * and a pack of their code caches. The layout is the length of the index in four bytes, the index, and the members.
+ *
+ * The index has a line `NAME OFFSET LENGTH` for each member, with a newline before it. Offsets count from the end of the
+ * index. It is searched as text, since a process reads few of its thousand lines.
  */
 import { withholdDescriptor } from '../../host/process/own-descriptors.ts'
 
@@ -12,9 +14,6 @@ const HEADER_BYTES = 4
 /** Far above the index of a real pack, so that a file of another kind is refused before it is read. */
 const INDEX_BYTES_MAX = 1 << 20
 
-/** Offsets count from the end of the index. */
-type Index = Record<string, [offset: number, length: number]>
-
 export interface Pack {
   names(): string[]
   /** @returns bytes that are valid until the next call, or undefined if there is no such member */
@@ -23,13 +22,13 @@ export interface Pack {
 }
 
 export function encodePack(members: ReadonlyMap<string, Uint8Array>): Buffer {
-  const index: Index = {}
+  let index = ''
   let offset = 0
   for (const [name, { length }] of members) {
-    index[name] = [offset, length]
+    index += `\n${name} ${offset} ${length}`
     offset += length
   }
-  const encodedIndex = Buffer.from(JSON.stringify(index))
+  const encodedIndex = Buffer.from(`${index}\n`)
   const header = Buffer.alloc(HEADER_BYTES)
   header.writeUInt32LE(encodedIndex.length)
   return Buffer.concat([header, encodedIndex, ...members.values()])
@@ -77,13 +76,15 @@ function openPack(readRange: (offset: number, length: number) => Buffer, close: 
   }
   const indexBytes = readExactly(0, HEADER_BYTES).readUInt32LE()
   if (indexBytes === 0 || indexBytes > INDEX_BYTES_MAX) throw damaged()
-  const index: Index = JSON.parse(readExactly(HEADER_BYTES, indexBytes).toString())
+  const index = readExactly(HEADER_BYTES, indexBytes).toString()
+  if (!index.startsWith('\n') || !index.endsWith('\n')) throw damaged()
   return {
-    names: () => Object.keys(index),
+    names: () => index.match(/^\S+/gm) ?? [],
     read(name) {
-      if (!Object.hasOwn(index, name)) return undefined
-      const [offset, length] = index[name]!
-      return readExactly(HEADER_BYTES + indexBytes + offset, length)
+      const at = index.indexOf(`\n${name} `)
+      if (at < 0) return undefined
+      const fields = index.slice(at, index.indexOf('\n', at + 1)).split(' ')
+      return readExactly(HEADER_BYTES + indexBytes + Number(fields[1]), Number(fields[2]))
     },
     close,
   }

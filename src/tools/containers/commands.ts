@@ -1,4 +1,5 @@
 /** `consul containers`: registers labelled containers as services, and shows what has become of each. */
+
 import { setMaxListeners } from 'node:events'
 import type { Consul } from '../../api/index.ts'
 import { LEVELS, makeLog } from '../../base/logging/log.ts'
@@ -8,6 +9,7 @@ import { agentClient, withLookups } from '../../cli/client.ts'
 import { command, fail, group, type Io } from '../../cli/command.ts'
 import { FORMAT, formatProblem, stringFlag } from '../../cli/flag-kinds.ts'
 import { interruptible } from '../../cli/interrupt.ts'
+import { stopBlocking } from '../../cli/output-queue.ts'
 import { listed, printColumns, printJson } from '../../cli/terminal.ts'
 import { readAgent } from './agent.ts'
 import { type ListedContainer, listContainers } from './core/listing.ts'
@@ -51,7 +53,7 @@ The token needs service:write on the names that containers may take, and agent:r
       (record) => io.out(textLine(record, Date.now())),
       () => level,
     )
-    io.stopBlocking?.(log)
+    stopBlocking(io, log)
     const connect = () => agentClient(flags, io, { keepAlive: true })
     const outcome = await interruptible(
       (signal) =>

@@ -1,7 +1,8 @@
 /** Finds and starts the user's programs: directly, or through the system's shell. Source: Consul's agent/exec. */
 import { type ChildProcess, type SpawnOptions, spawn } from 'node:child_process'
-import { access, constants, stat } from 'node:fs/promises'
+import { access, constants, stat } from 'node:fs'
 import { delimiter, join, resolve } from 'node:path'
+import { promisify } from 'node:util'
 import { inheritance } from '../inheritance.ts'
 import { isWindows } from './os.ts'
 import * as windows from './windows-commands.ts'
@@ -25,8 +26,9 @@ export async function findProgram(name: string, env: windows.Environment = proce
       : (env.PATH ?? '').split(delimiter).map((folder) => join(folder, name))
   for (const path of candidates) {
     try {
-      await access(path, constants.X_OK)
-      if (!(await stat(path)).isDirectory()) return path
+      // Loading node:fs/promises would take longer than the search.
+      await promisify(access)(path, constants.X_OK)
+      if (!(await promisify(stat)(path)).isDirectory()) return path
     } catch {
       // Try the next one.
     }
