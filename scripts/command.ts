@@ -55,6 +55,15 @@ const replacements: Plugin = {
       ),
       loader: 'ts',
     }))
+    // So is SHA-256, which only enrollment needs. The library computes its constants as it loads, in a loop that starts
+    // V8's last compiler, and that adds 5 MB to an idle server.
+    context.onLoad({ filter: /model.cluster.enrollment-rows\.ts$/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(
+        "import { sha256 } from '@noble/hashes/sha2.js'",
+        `const sha256 = (bytes) => ${RUNTIME}.load('sha2').sha256(bytes)`,
+      ),
+      loader: 'ts',
+    }))
   },
 }
 
@@ -71,6 +80,8 @@ const libraries: Plugin = {
   },
 }
 
+const pathOf = createRequire(import.meta.url).resolve
+
 const SCRIPT = {
   ...FOR_OLDEST_NODE,
   absWorkingDir: ROOT,
@@ -85,7 +96,7 @@ const SCRIPT = {
 export const SCRIPTS = {
   ...SCRIPT,
   ...ES_MODULES,
-  entryPoints: { ...ENTRIES, regexps: createRequire(import.meta.url).resolve('re2js') },
+  entryPoints: { ...ENTRIES, regexps: pathOf('re2js'), sha2: pathOf('@noble/hashes/sha2.js') },
   format: 'esm',
   splitting: true,
   legalComments: 'inline',

@@ -23,7 +23,9 @@ export function servicesOfFiles(paths: readonly string[]): { services: ApiServic
     // Dev mode supplies valid defaults for all other settings.
     args: ['-dev', ...paths.map((path) => `-config-file=${path}`)],
     hostname: hostname(),
-    interfaces: interfaces(),
+    get interfaces() {
+      return interfaces()
+    },
   })
   return { services: config.services.map(apiService), warnings }
 }

@@ -43,6 +43,7 @@ export interface ConfigSources {
   /** The arguments after `agent`. */
   args: readonly string[]
   hostname: string
+  /** Read only for a template or an address that must be detected, so a getter can spare the system calls. */
   interfaces: readonly Interface[]
   /** Settings in configuration file format, with the highest precedence. Port 0 picks a free port. */
   settings?: Record<string, unknown>
@@ -65,13 +66,15 @@ export interface LoadedConfig {
   reads(folder: string, target: string): boolean
 }
 
+const diskOf = (sources: ConfigSources) => sources.disk ?? nodeConfigDisk
+
 /** @throws ConfigError */
 export function loadConfig(sources: ConfigSources): LoadedConfig {
-  const disk = sources.disk ?? nodeConfigDisk
+  const disk = diskOf(sources)
   const { settings, dev, warnings, given, paths, format } = gatherSettings(sources, disk)
   const problems: string[] = []
   const certificateProblems: string[] = []
-  const config = buildConfig(settings, dev, { ...sources, disk }, { problems, certificateProblems, warnings })
+  const config = buildConfig(settings, dev, sources, { problems, certificateProblems, warnings })
   validateConfig({ config, settings, given, problems, certificateProblems, warnings, disk })
   pushAll(warnings, sidecarWarnings(config.services))
   pushAll(warnings, [...idCollisions(config.services).values()])
@@ -86,18 +89,19 @@ export function loadConfig(sources: ConfigSources): LoadedConfig {
 function buildConfig(
   settings: Settings,
   dev: boolean,
-  sources: ConfigSources & { disk: ConfigDisk },
+  sources: ConfigSources,
   { problems, certificateProblems, warnings }: Pick<Validation, 'problems' | 'certificateProblems' | 'warnings'>,
 ): RuntimeConfig {
+  const disk = diskOf(sources)
   const read = makeReader(settings, problems, { fallbacks: true })
-  const reader = makeAddressReader(sources.interfaces, problems, warnings)
+  const reader = makeAddressReader(sources, problems, warnings)
   const scheduled = buildServerBackup(settings, problems, warnings)
   const definitions = buildDefinitions(settings, problems, scheduled === undefined ? [] : [scheduled.service])
   const ranges = buildPortRanges(read, problems)
   const dns = buildDns(settings, read, reader, problems)
   const server = read.isEnabled('server')
   const ports = buildPorts(read, server, problems)
-  const cluster = clusterAddresses(read, reader, sources.interfaces, problems)
+  const cluster = clusterAddresses(read, reader, sources, problems)
   const raftMultiplier = readRaftMultiplier(read)
   const bootstrap = readBootstrap(read, warnings)
   checkDurations(read, problems)
@@ -111,7 +115,7 @@ function buildConfig(
   const tlsInput = {
     settings,
     read,
-    disk: sources.disk,
+    disk,
     nodeName,
     server,
     handshakeMs,
@@ -128,7 +132,7 @@ function buildConfig(
     datacenter,
     ...buildNode(read, dev),
     backup: scheduled?.backup,
-    ...buildHistory({ settings, read, disk: sources.disk, server, dev, problems, warnings }),
+    ...buildHistory({ settings, read, disk, server, dev, problems, warnings }),
     ...cluster,
     ports,
     optionalGrpcPorts: optionalGrpcPorts(read, ports, dev || Boolean(read.string('proconsul.enrollment.directory'))),

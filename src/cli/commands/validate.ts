@@ -55,7 +55,13 @@ async function validate(io: Io, args: string[], quiet: boolean): Promise<number>
     import('../../host/net/interfaces.ts'),
   ])
   try {
-    const { warnings } = loadConfig({ args, hostname: hostname(), interfaces: interfaces() })
+    const { warnings } = loadConfig({
+      args,
+      hostname: hostname(),
+      get interfaces() {
+        return interfaces()
+      },
+    })
     if (quiet) return 0
     for (const warning of warnings) io.err(warning)
     io.out(VALID)

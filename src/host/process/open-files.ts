@@ -5,7 +5,7 @@
  * `prlimit` (Alpine without util-linux) they inherit ours.
  */
 
-import { readFile } from 'node:fs/promises'
+import { readFileSync } from 'node:fs'
 import { isOutOfDescriptors, parseDescriptorLimit } from './descriptors.ts'
 import { isProgram } from './platform/commands.ts'
 import { isLinux } from './platform/os.ts'
@@ -28,16 +28,16 @@ export async function withOriginalFileLimit(args: readonly string[]): Promise<re
 
 async function makePrefix(): Promise<readonly string[]> {
   if (!isLinux || !(await isProgram('prlimit'))) return []
-  const ours = await limitOf('self')
+  const ours = limitOf('self')
   // A parent shell or script has the limit that this process started with. PID 1 has an unrelated limit, so assume the
   // default if it is the parent.
-  const before = process.ppid > 1 ? ((await limitOf(process.ppid)) ?? DEFAULT_LIMIT) : DEFAULT_LIMIT
+  const before = process.ppid > 1 ? (limitOf(process.ppid) ?? DEFAULT_LIMIT) : DEFAULT_LIMIT
   return ours !== undefined && before < ours ? ['prlimit', `--nofile=${before}:`] : []
 }
 
-async function limitOf(process: number | 'self'): Promise<number | undefined> {
+function limitOf(process: number | 'self'): number | undefined {
   try {
-    return parseDescriptorLimit(await readFile(`/proc/${process}/limits`, 'latin1'))
+    return parseDescriptorLimit(readFileSync(`/proc/${process}/limits`, 'latin1'))
   } catch (error) {
     if (isOutOfDescriptors(error)) throw error
     return undefined

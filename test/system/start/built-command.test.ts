@@ -147,6 +147,16 @@ suite('the loader', () => {
     assert.equal(run(), 'ran\nfailed\nfailed\n')
   })
 
+  test('runs the chunks of a bundle only when they are imported, and each once', async () => {
+    const logs = (name: string) => chunk(`console.log('${name}')`)
+    const { run } = await build(`for (const name of ['a', 'both', 'b', 'a', 'b']) runtime.load(name)`, {
+      a: logs('a alone'),
+      b: logs('b alone'),
+      both: chunk(`runtime.define({ a: ${logs('a')}, b: ${logs('b')}, c: ${logs('c')} })`),
+    })
+    assert.equal(run(), 'a alone\nb\n')
+  })
+
   test('sets the remaining flags of V8 in a process that keeps running, which can still load chunks', async () => {
     const { run } = await build(
       `const tag = require('node:v8').cachedDataVersionTag
@@ -233,7 +243,7 @@ suite('the real command', () => {
   test('a server and `kv put` load only what they use', async (t) => {
     const { agent, ports } = await startAgent(t, ['-dev'])
     assert.match(node([...observed, 'kv', 'put', `-http-addr=127.0.0.1:${ports.http}`, 'a', 'b']), /^Success/)
-    assertLoaded(250, ['tls', 'crypto', 'child_process'])
+    assertLoaded(230, ['tls', 'http', 'crypto', 'child_process'])
     await agent.kill('SIGTERM')
     assertLoaded(3600, ['tls', 'http', 'http2'])
   })

@@ -22,13 +22,13 @@ export interface AddressReader {
 }
 
 export function makeAddressReader(
-  interfaces: readonly Interface[],
+  system: { interfaces: readonly Interface[] },
   problems: string[],
   warnings: string[],
 ): AddressReader {
   const all = (key: string, text: string | undefined): ConfigAddress[] => {
     if (text === undefined || text === '') return []
-    const expanded = expandTemplate(text, interfaces)
+    const expanded = expandTemplate(text, text.includes('{{') ? system.interfaces : [])
     if ('problem' in expanded) {
       problems.push(`${key}: error parsing ${quoteGo(text)}: ${expanded.problem}`)
       return []

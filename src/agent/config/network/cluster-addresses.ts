@@ -11,7 +11,7 @@ type ClusterAddresses = Pick<RuntimeConfig, 'bindAddr' | 'advertiseAddr' | 'adve
 export function clusterAddresses(
   read: Reader,
   reader: AddressReader,
-  interfaces: readonly Interface[],
+  system: { interfaces: readonly Interface[] },
   problems: string[],
 ): ClusterAddresses {
   const before = problems.length
@@ -27,7 +27,7 @@ export function clusterAddresses(
   if (isAnyAddress(read.string('advertise_addr_wan'))) throw new ConfigError(ANY_ADVERTISED_WAN)
 
   const advertised = reader.ip('advertise_addr', read.string('advertise_addr')) ?? bind.ip
-  const lan = isAnyAddress(advertised) ? detectAddress(advertised, interfaces) : advertised
+  const lan = isAnyAddress(advertised) ? detectAddress(advertised, system.interfaces) : advertised
   const wan = reader.ip('advertise_addr_wan', read.string('advertise_addr_wan')) ?? lan
   const tagged = read.map('tagged_addresses')
   const tagFamilies = (pool: 'lan' | 'wan', key: string, address: string) => {
