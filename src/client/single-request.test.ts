@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
+import { text } from 'node:stream/consumers'
 import { type TestContext, test } from 'node:test'
 import type { ApiRequest } from '../api/transport/client.ts'
 import { nodeTransport } from './transport.ts'
@@ -56,4 +57,18 @@ test('its signal ends the wait for a response', async (t) => {
   await received
   controller.abort()
   await assert.rejects(pending, /aborted/)
+})
+
+test('streams a body with any framing, and fails where it is cut off', async (t) => {
+  async function read(rest: string): Promise<string> {
+    const { send } = await serve(t, `HTTP/1.1 200 OK\r\n${rest}`)
+    return text((await send('/', { streamed: true })).chunks!)
+  }
+  const large = 'x'.repeat(300_000)
+  assert.equal(await read('Content-Length: 2\r\n\r\nab'), 'ab')
+  assert.equal(await read(`\r\n${large}`), large)
+  const chunked = `Transfer-Encoding: chunked\r\n\r\n${large.length.toString(16)}\r\n${large}\r\n`
+  assert.equal(await read(`${chunked}0\r\n\r\n`), large)
+  await assert.rejects(read(chunked), { code: 'ECONNRESET' })
+  await assert.rejects(read('Content-Length: 3\r\n\r\nab'), { code: 'ECONNRESET' })
 })

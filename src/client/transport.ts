@@ -1,6 +1,6 @@
 /**
  * The API transport for Node.js, used by the CLI. Supports Unix sockets and client certificates, and uses the error
- * messages of Go's HTTP client because scripts match them. Streams and reused connections go through `node:http`.
+ * messages of Go's HTTP client because scripts match them. Uploads and reused connections go through `node:http`.
  */
 import type { Agent, ClientRequest, RequestOptions } from 'node:http'
 import { connect, type Socket } from 'node:net'
@@ -80,12 +80,12 @@ async function sendOnce(request: ApiRequest, options: TransportOptions): Promise
         : { socketPath: options.socket, headers: { Host: '127.0.0.1', ...request.headers } }),
     } satisfies RequestOptions
     const isHttps = request.url.startsWith('https:')
-    const { body = '' } = request
-    if (!options.keepAlive && !request.streamed && isWhole(body)) {
+    const { body = '', streamed } = request
+    if (!options.keepAlive && isWhole(body)) {
       const socket = isHttps
         ? await (await import('./https.ts')).connectTls(settings, options, route?.socket)
         : (route?.socket ?? connectPlain(settings))
-      return await sendSingle(socket, { ...settings, authority: target.authority, body })
+      return await sendSingle(socket, { ...settings, authority: target.authority, body, streamed })
     }
     const sent = isHttps
       ? (await import('./https.ts')).openHttps(settings, options, route?.socket)

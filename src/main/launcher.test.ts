@@ -130,6 +130,21 @@ suite('selects Node.js', () => {
       assert.deepEqual([started.node, started.argv], [version, argv])
     }
   })
+  test('on the PATH without a trial run, if it is no link and its header declares a recent version', () => {
+    const bin = published('declared')
+    // A trial run would show that it is too old.
+    const folder = fakeNode('with-header/bin', 'v18.0.0')
+    const header = join(folder, '../include/node/node_version.h')
+    mkdirSync(dirname(header), { recursive: true })
+    function isSelectedWith(major: number): boolean {
+      writeFileSync(header, `// Node.js\n\n#define NODE_MAJOR_VERSION ${major}\n#define NODE_MINOR_VERSION 99\n`)
+      return run(bin, [], { env: { PATH: `${folder}:${tools}` } }).code === 7
+    }
+    assert.deepEqual([26, 100, 25].map(isSelectedWith), [true, true, false])
+    rmSync(join(folder, 'node'))
+    symlinkSync(join(fakeNode('linked-old', 'v18.0.0'), 'node'), join(folder, 'node'))
+    assert.equal(isSelectedWith(26), false)
+  })
   test('in PROCONSUL_NODE, before the pinned one, before that on the PATH', () => {
     const bin = published('order')
     fakeNode(pinned('order'), 'v26.1.0')
@@ -165,7 +180,7 @@ suite('selects Node.js', () => {
   })
   test('that npm installed the package under, if the PATH has none', () => {
     const bin = published('prefix')
-    fakeNode('prefix/bin', 'v26.3.0')
+    fakeNode('with-header/bin', 'v26.3.0')
     assert.equal(launch(bin, { PATH: tools }).node, 'v26.3.0')
   })
   test("with a heap limit for agents that follows the machine's memory", () => {

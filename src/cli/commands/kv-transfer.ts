@@ -40,7 +40,9 @@ const exportTree = command({
       io.out(total === 0 ? '[]' : '\n]')
       return 0
     }
-    return withAgent(io, flags, 'Error querying Consul agent', print, undefined, { keepAlive: true })
+    return withAgent(io, flags, 'Error querying Consul agent', print, undefined, {
+      keepAlive: Boolean(flags['page-size']),
+    })
   },
 })
 
@@ -116,7 +118,7 @@ function writeEntries(io: Io, consul: Consul, entries: readonly ImportEntry[]): 
  * Uses Consul's indentation and field order. Formatted by hand because JSON.stringify cannot write the 64-bit flags.
  */
 function entryText(io: Io, pair: KVPair): string {
-  const value = Buffer.from(pair.Value).toString('base64')
+  const value = pair.Value.toBase64()
   const fields = [`"key": ${listed(io, goJson(pair.Key))}`, `"flags": ${pair.Flags}`, `"value": "${value}"`]
   if (pair.ExpiresAt !== undefined) fields.push(`"expires_at": ${goJson(pair.ExpiresAt)}`)
   return `\t{\n${fields.map((field) => `\t\t${field}`).join(',\n')}\n\t}`

@@ -116,7 +116,7 @@ Use -recurse to print all keys and values with the given prefix, or -keys for on
       io.outBytes(listedValue(io, valueLine(detailed ? details(io, pair) : '', pair, base64)))
       return 0
     }
-    // Without it a tree takes two requests, or one for each thousand keys.
+    // Without -page-size, a tree takes two requests, or one for each thousand keys.
     const keepAlive = pageSize !== undefined
     return withAgent(
       io,

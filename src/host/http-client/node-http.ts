@@ -1,5 +1,5 @@
 /**
- * The only use of the client of `node:http`, for those who need a response as a stream, or a pool of connections: the
+ * The only use of the client of `node:http`, for those who need a body as a stream of Node's, or a pool of connections: the
  * API client, container engines, Envoy's admin API and the metrics proxy. Others use our own client (client.ts).
  */
 import type { Agent, ClientRequest, IncomingMessage, RequestOptions } from 'node:http'

@@ -80,6 +80,10 @@ export class ResponseReader implements ResponseHead {
     return this.#headers.get(name)
   }
 
+  get isComplete(): boolean {
+    return this.#state === 'done'
+  }
+
   /** Whether the body has no framing, so that the end of the input completes it. */
   get endsAtEof(): boolean {
     return this.#state === 'unsized'
@@ -89,7 +93,7 @@ export class ResponseReader implements ResponseHead {
   add(bytes: Buffer): boolean {
     let at = 0
     while (at < bytes.length && this.#state !== 'done') at = this.#step(bytes, at)
-    return this.#state === 'done'
+    return this.isComplete
   }
 
   /** Call when the input ends before the response is complete. @returns the error to report */
