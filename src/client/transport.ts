@@ -157,7 +157,8 @@ async function dialRoute({ url, signal }: ApiRequest, { host, port }: Target, en
   if (scheme === 'https') return { socket: await openTunnel(to, options) }
   const { socket, proxy } = await openConnection(to, options)
   if (proxy === undefined) return { socket }
-  const headers = proxy.authorization === '' ? {} : { 'Proxy-Authorization': proxy.authorization }
+  const headers: Record<string, string> =
+    proxy.authorization === '' ? {} : { 'Proxy-Authorization': proxy.authorization }
   return { socket, path: url, headers }
 }
 

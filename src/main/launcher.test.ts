@@ -180,7 +180,7 @@ suite('selects Node.js', () => {
   })
   test('that npm installed the package under, if the PATH has none', () => {
     const bin = published('prefix')
-    fakeNode('with-header/bin', 'v26.3.0')
+    fakeNode('prefix/bin', 'v26.3.0')
     assert.equal(launch(bin, { PATH: tools }).node, 'v26.3.0')
   })
   test("with a heap limit for agents that follows the machine's memory", () => {

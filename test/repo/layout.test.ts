@@ -45,7 +45,7 @@ const TOOLS: Record<string, string[]> = {
 const CLI_FOR_TOOLS = [
   ...['command.ts', 'flag-kinds.ts', 'http-flags.ts', 'interrupt.ts', 'ask.ts'],
   ...['client.ts', 'response-error.ts', 'remedies.ts', 'observer.ts', 'throttle.ts', 'snapshot-file.ts'],
-  ...['terminal.ts', 'paint.ts', 'progress.ts', 'display-width.ts', 'acl', 'kv', 'manual', 'agent'],
+  ...['terminal.ts', 'paint.ts', 'progress.ts', 'output-queue.ts', 'display-width.ts', 'acl', 'kv', 'manual', 'agent'],
 ].map((name) => `cli/${name}`)
 
 /**

@@ -5,7 +5,8 @@
  * `prlimit` (Alpine without util-linux) they inherit ours.
  */
 
-import { readFileSync } from 'node:fs'
+import { readFile } from 'node:fs'
+import { promisify } from 'node:util'
 import { isOutOfDescriptors, parseDescriptorLimit } from './descriptors.ts'
 import { isProgram } from './platform/commands.ts'
 import { isLinux } from './platform/os.ts'
@@ -28,16 +29,17 @@ export async function withOriginalFileLimit(args: readonly string[]): Promise<re
 
 async function makePrefix(): Promise<readonly string[]> {
   if (!isLinux || !(await isProgram('prlimit'))) return []
-  const ours = limitOf('self')
+  const ours = await limitOf('self')
   // A parent shell or script has the limit that this process started with. PID 1 has an unrelated limit, so assume the
   // default if it is the parent.
-  const before = process.ppid > 1 ? (limitOf(process.ppid) ?? DEFAULT_LIMIT) : DEFAULT_LIMIT
+  const before = process.ppid > 1 ? ((await limitOf(process.ppid)) ?? DEFAULT_LIMIT) : DEFAULT_LIMIT
   return ours !== undefined && before < ours ? ['prlimit', `--nofile=${before}:`] : []
 }
 
-function limitOf(process: number | 'self'): number | undefined {
+async function limitOf(process: number | 'self'): Promise<number | undefined> {
   try {
-    return parseDescriptorLimit(readFileSync(`/proc/${process}/limits`, 'latin1'))
+    // Loading node:fs/promises would slow `consul lock`.
+    return parseDescriptorLimit(await promisify(readFile)(`/proc/${process}/limits`, 'latin1'))
   } catch (error) {
     if (isOutOfDescriptors(error)) throw error
     return undefined
