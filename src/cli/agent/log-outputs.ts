@@ -7,6 +7,7 @@
  * terminal or with journald, that number goes to standard error, and a line of over 4 KiB may be cut. In a named pipe,
  * any line may be cut.
  */
+
 import { stat } from 'node:fs/promises'
 import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import type { Level, Log } from '../../base/logging/log.ts'
@@ -14,7 +15,7 @@ import { clearTimeout, setTimeout } from '../../base/time/timers.ts'
 import type { Backlog, QueuedOutput } from '../../host/disk/line-queue.ts'
 import type { EventFile, EventFileOptions } from '../../host/host.ts'
 import type { Io } from '../command.ts'
-import { isOpenAs, type Outputs } from '../output-queue.ts'
+import { isOpenAs, type Outputs, stopBlocking } from '../output-queue.ts'
 import type { StreamQueue } from '../stream-queue.ts'
 import { type LogFile, openLogFile } from './log-file.ts'
 import { makeOutputFolders } from './output-paths.ts'
@@ -45,7 +46,7 @@ export class LogOutputs {
 
   constructor(deps: LogOutputsDeps) {
     this.#deps = deps
-    this.#standard = deps.io.stopBlocking?.(deps.log, deps.dropped) ?? {}
+    this.#standard = stopBlocking(deps.io, deps.log, deps.dropped)
     const { 1: stdout, 2: stderr } = this.#standard
     // Standard error is finished first, since its losses are reported on standard output.
     for (const [name, output] of [

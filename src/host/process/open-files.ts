@@ -5,7 +5,8 @@
  * `prlimit` (Alpine without util-linux) they inherit ours.
  */
 
-import { readFile } from 'node:fs/promises'
+import { readFile } from 'node:fs'
+import { promisify } from 'node:util'
 import { isOutOfDescriptors, parseDescriptorLimit } from './descriptors.ts'
 import { isProgram } from './platform/commands.ts'
 import { isLinux } from './platform/os.ts'
@@ -37,7 +38,8 @@ async function makePrefix(): Promise<readonly string[]> {
 
 async function limitOf(process: number | 'self'): Promise<number | undefined> {
   try {
-    return parseDescriptorLimit(await readFile(`/proc/${process}/limits`, 'latin1'))
+    // Loading node:fs/promises would slow `consul lock`.
+    return parseDescriptorLimit(await promisify(readFile)(`/proc/${process}/limits`, 'latin1'))
   } catch (error) {
     if (isOutOfDescriptors(error)) throw error
     return undefined
