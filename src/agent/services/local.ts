@@ -150,14 +150,9 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
 
   return {
     self: {
-      services: () => core.services(),
-      rivalryOf: (id) => core.rivalryOf(host.now(), id),
-      checks: () => core.checks(),
-      ttlOf: (id) => core.ttlOf(id),
+      ...readsOf(core, host),
       shownChecks: () => withMirrors([...core.checks().map(({ check }) => check), ...drains.checks()]),
       whenDrainsKnown: () => drains.whenKnown(),
-      conditionalTags: () => core.conditionalTags(),
-      exposedChecks: (service) => core.exposedChecks(service),
       async registerService(given, givenSidecar, confirm) {
         const use = serviceUse(given.service) ?? serviceUse(givenSidecar?.service)
         if (use !== undefined) await features.check(use, { Token: given.token })
@@ -180,7 +175,7 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
         onHeartbeat(id, token)
         return driver.submit({ kind: 'update-check', id, status, output, date: host.date() })
       },
-      onUpdateDelayed: (id) => driver.driven.send({ kind: 'update-delayed', id }),
+      onUpdateDelayed: (id) => driven.send({ kind: 'update-delayed', id }),
       nextChange: (timeoutMs, signal) => driver.nextChange(timeoutMs, signal),
     },
     own: core.own,
@@ -293,4 +288,16 @@ function checkNewPorts(core: Local, features: LocalDeps['features'], { services 
     const reason = use && features.refusal(use)
     if (reason !== undefined) throw new Error(`service ${quoteGo(service.Service)}: ${reason}`)
   }
+}
+
+/** What the core answers by itself. */
+function readsOf(core: Local, host: LocalDeps['host']) {
+  return {
+    services: () => core.services(),
+    rivalryOf: (id) => core.rivalryOf(host.now(), id),
+    checks: () => core.checks(),
+    ttlOf: (id) => core.ttlOf(id),
+    conditionalTags: () => core.conditionalTags(),
+    exposedChecks: (service) => core.exposedChecks(service),
+  } satisfies Partial<Self>
 }
