@@ -14,9 +14,17 @@ const HEADER_BYTES = 4
 /** Far above the index of a real pack, so that a file of another kind is refused before it is read. */
 const INDEX_BYTES_MAX = 1 << 20
 
+/** Several times the code cache of the largest bundle. Only addresses are reserved for it. */
+const MEMBER_BYTES_MAX = 16 << 20
+/** The memory for a larger member is returned once no other has been read for `RELEASE_MS`. */
+const KEPT_BYTES_MAX = 256 << 10
+const RELEASE_MS = 500
+
+const damaged = () => new Error('a file of the program is damaged: install or build the program again')
+
 export interface Pack {
   names(): string[]
-  /** @returns bytes that are valid until the next call, or undefined if there is no such member */
+  /** @returns bytes that are valid until the next call or `await`, or undefined if there is no such member */
   read(name: string): Buffer | undefined
   close(): void
 }
@@ -47,14 +55,14 @@ export function packInMemory(bytes: Buffer): Pack {
  */
 export function packOnDisk(path: string): Pack {
   const fd = openSync(path, 'r')
-  // Reused, because a start reads hundreds of members, and so many new buffers would cause a full garbage collection.
-  let reused: WeakRef<Buffer> | undefined
+  // Reused, because new buffers would cause a full garbage collection. Unlike garbage, it can be returned at a set time.
+  const memory = new ArrayBuffer(0, { maxByteLength: MEMBER_BYTES_MAX })
+  let release: NodeJS.Timeout | undefined
   function readRange(offset: number, length: number): Buffer {
-    let buffer = reused?.deref()
-    if (buffer === undefined || buffer.length < length) {
-      buffer = Buffer.allocUnsafeSlow(Math.max(length, 2 * (buffer?.length ?? 0)))
-      reused = new WeakRef(buffer)
-    }
+    if (length > MEMBER_BYTES_MAX) throw damaged()
+    if (length > memory.byteLength) memory.resize(length)
+    if (length > KEPT_BYTES_MAX) release = release?.refresh() ?? setTimeout(() => memory.resize(0), RELEASE_MS).unref()
+    const buffer = Buffer.from(memory, 0, length)
     return buffer.subarray(0, readSync(fd, buffer, 0, length, offset))
   }
   try {
@@ -68,7 +76,6 @@ export function packOnDisk(path: string): Pack {
 }
 
 function openPack(readRange: (offset: number, length: number) => Buffer, close: () => void): Pack {
-  const damaged = () => new Error('a file of the program is damaged: install or build the program again')
   function readExactly(offset: number, length: number): Buffer {
     const bytes = readRange(offset, length)
     if (bytes.length < length) throw damaged()
