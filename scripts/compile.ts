@@ -70,11 +70,14 @@ function scriptOf(chunk: string): Script {
 
 // Each agent listens for the signals of this process.
 process.setMaxListeners(0)
+// A cache marks the functions that had baseline code, and each start would compile all of them again, used or not.
+setFlagsFromString('--no-sparkplug')
 await Promise.all([
   warmUpDevAgent(programOf(pack)),
   warmUpDevAgent(programOf(withoutBundles)),
   warmUpCluster(programOf(pack)),
 ])
+setFlagsFromString('--sparkplug')
 const chunks = pack.names().filter((name) => !name.endsWith(sourcesMember('')))
 const caches = new Map(chunks.map((chunk) => [chunk, scriptOf(chunk).createCachedData()]))
 writeFileSync(join(folder, codeCacheFile(build)), encodePack(caches))
