@@ -189,6 +189,8 @@ function writeCodeCaches(folder: string, hash: string): void {
   try {
     execFileSync(process.execPath, [...NODE_FLAGS, compiler, folder, hash], {
       stdio: ['ignore', 'ignore', 'inherit'],
+      // The warm-up talks only to its own agents.
+      env: { ...process.env, NODE_USE_ENV_PROXY: '0' },
       timeout: COMPILING_MS_MAX,
     })
   } catch (error) {

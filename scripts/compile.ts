@@ -11,6 +11,7 @@ import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { Script } from 'node:vm'
+import { messageOf } from '../src/base/message-of.ts'
 import { makeLoader } from '../src/main/built/loader.ts'
 import { chunksFile, codeCacheFile, START, sourcesMember } from '../src/main/built/names.ts'
 import { encodePack, type Pack, packOnDisk } from '../src/main/built/pack.ts'
@@ -75,7 +76,10 @@ setFlagsFromString('--no-sparkplug')
 await Promise.all([
   warmUpDevAgent(programOf(pack)),
   warmUpDevAgent(programOf(withoutBundles)),
-  warmUpCluster(programOf(pack)),
+  // It needs a temporary folder. The caches are worth having without it.
+  warmUpCluster(programOf(pack)).catch((error: unknown) => {
+    console.error(`An agent's first requests will be slower, because their warm-up failed: ${messageOf(error)}`)
+  }),
 ])
 setFlagsFromString('--sparkplug')
 const chunks = pack.names().filter((name) => !name.endsWith(sourcesMember('')))
