@@ -1,7 +1,7 @@
 /** A declared prefix is copied to the secondary datacenters in whole states, and nothing that was acknowledged is lost. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { COPY_SET, headKey, INVENTORY_PREFIX } from '../../src/model/kv/inventory.ts'
+import { headKey, INVENTORY_PREFIX } from '../../src/model/kv/inventory.ts'
 import type { KVSetAside } from '../../src/model/sites/kv-replication.ts'
 import { decodeInventories, secretPrefixesOf } from '../../src/tools/apply/core/inventory.ts'
 import type { Key } from '../../src/tools/apply/core/items.ts'
@@ -370,8 +370,9 @@ test('after a promotion, the former primary ends its locks and expiries, and set
 test('the marks of secret keys arrive with a copy, and outlast a promotion', () =>
   inSites([1, 1], async (sites, dc1, dc2) => {
     const head = (...SecretPrefixes: string[]) => JSON.stringify({ SecretPrefixes })
+    // Where a team that owns the prefix can read them.
     const marksIn = async (at: Machine) => {
-      const { Entries } = await at.call('KVS.List', { Key: `${INVENTORY_PREFIX}${COPY_SET}` })
+      const { Entries } = await at.call('KVS.List', { Key: `${INVENTORY_PREFIX}@config.` })
       const keys = (Entries ?? []).map(({ Key, Value }) => ({ name: Key, value: Value, stored: {} }) as Key)
       return secretPrefixesOf(decodeInventories(keys)).sort()
     }
@@ -379,8 +380,10 @@ test('the marks of secret keys arrive with a copy, and outlast a promotion', () 
     await sites.declare()
     await sites.reaches(dc2, 'current')
     assert.equal((await dc2.call('KVS.List', { Key: INVENTORY_PREFIX })).Entries, null)
+    // Until the next pull waits at the source.
+    await sites.sleep(300)
     await sites.put(dc1, { [headKey('a')]: head('config/pin', 'other/') })
-    await sites.sleep(2500)
+    await sites.sleep(300)
     assert.deepEqual(await marksIn(dc2), ['config/pin'])
     await dc2.handOver({ primary_datacenter: 'dc2' })
     await sites.put(dc1, { [headKey('a')]: head() })

@@ -4,7 +4,7 @@
  */
 import type { Command } from '../../model/command.ts'
 import {
-  COPY_SET,
+  copySet,
   headKey,
   INVENTORY_FORMAT,
   INVENTORY_PREFIX,
@@ -65,7 +65,7 @@ export function markCommand(
     hash.update(bytesOf(text))
     return hash.digest('hex').slice(0, 16)
   }
-  const [set, Digest] = [COPY_SET + digestOf(prefix), digestOf(NO_OBJECTS)]
+  const [set, Digest] = [copySet(prefix, digestOf(prefix)), digestOf(NO_OBJECTS)]
   const stored = new Set(marksIn(txn.get('kvs', kvKey(headKey(set)))?.Value ?? null))
   if (stored.has(prefix) || marks.every((mark) => stored.has(mark))) return undefined
   const SecretPrefixes = bounded(prefix, [...stored.union(new Set(marks))])

@@ -9,15 +9,26 @@ export const setOfKey = (key: string) => key.slice(INVENTORY_PREFIX.length).spli
 
 export const INVENTORY_FORMAT = 1
 
-/** Starts the name of a set without objects, which has the secret prefixes of a copy. No user's set has such a name. */
-export const COPY_SET = '_copy-'
-
 export const TEAM_SET = /^@([a-z][a-z0-9-]{0,63})(?:\.[\w.-]{1,63})?$/
 
 /** @returns undefined for any other set */
 export const teamOfSet = (set: string): string | undefined => TEAM_SET.exec(set)?.[1]
 
 export const teamKeys = (team: string): string => `${team}/`
+
+const COPY_SET = '_copy-'
+
+/**
+ * Names the set without objects that has the secret prefixes of a copy. If the prefix can be a team's, the set is one of
+ * that team, whose tokens may read no others.
+ */
+export function copySet(prefix: string, digest: string): string {
+  const ofTeam = `@${prefix.slice(0, Math.max(0, prefix.indexOf('/')))}.${COPY_SET}${digest}`
+  const team = teamOfSet(ofTeam)
+  return team !== undefined && prefix.startsWith(teamKeys(team)) ? ofTeam : COPY_SET + digest
+}
+
+export const isCopySet = (set: string): boolean => set.startsWith(COPY_SET) || set.includes(`.${COPY_SET}`)
 
 export interface InventoryHead {
   Format: number

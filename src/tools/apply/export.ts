@@ -6,7 +6,7 @@ import { messageOf } from '../../base/message-of.ts'
 import { counted } from '../../cli/kv/display.ts'
 import { withProgress } from '../../cli/progress.ts'
 import { isWindows } from '../../host/process/platform/os.ts'
-import { COPY_SET, INVENTORY_PREFIX } from '../../model/kv/inventory.ts'
+import { INVENTORY_PREFIX, isCopySet } from '../../model/kv/inventory.ts'
 import { type Cluster, openCluster, readInventories, readItems, readPrimarySecrets } from './cluster.ts'
 import { ignoredWarning } from './core/checkout.ts'
 import { overlaps, SET_NAME, SET_NAME_RULE, secretsError } from './core/desired.ts'
@@ -94,7 +94,7 @@ async function recordedSecrets(
   try {
     const { inventories, hidesSets } = await readInventories(cluster, set)
     found.recorded = secretPrefixesOf(inventories).filter((secret) => overlaps(secret, prefixes))
-    found.hasCopies = inventories.keys().some((name) => name.startsWith(COPY_SET))
+    found.hasCopies = inventories.keys().some(isCopySet)
     if (!hidesSets) return found
   } catch (error) {
     if (!(error instanceof Refusal || (error instanceof ApiError && error.status === 403))) throw error

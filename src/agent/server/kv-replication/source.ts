@@ -80,8 +80,10 @@ export class Source {
     this.#record = beginEpoch(record ?? newRecord(declaredAt), { Epoch, Index: kvIndex })
     this.#journal = new Journal(prefix, store.read(kvTableIndex))
     this.#unsubscribe = store.onChange(['kvs'], ({ index, changes }) => {
-      if (changes.some(({ table, key }) => table === 'kvs' && overlap(key, INVENTORIES))) this.#secrets = undefined
-      if (this.#journal.record(index, changes)) this.#wake()
+      const mayMark = changes.some(({ table, key }) => table === 'kvs' && overlap(key, INVENTORIES))
+      if (mayMark) this.#secrets = undefined
+      // A mark is sent at once, since the same run of `consul apply` may go on to remove the declaration.
+      if (this.#journal.record(index, changes) || mayMark) this.#wake()
     })
     if (isSource(config.datacenter, declaration, record)) {
       this.#recordEpoch().catch(ignoreError('the next call tries again, and reports the error'))

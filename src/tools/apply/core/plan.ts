@@ -3,6 +3,7 @@
 import { deepEqual } from '../../../base/data/deep-equal.ts'
 import { pushAll } from '../../../base/data/lists.ts'
 import { counted } from '../../../cli/kv/display.ts'
+import { isCopySet } from '../../../model/kv/inventory.ts'
 import type { Checkout } from './checkout.ts'
 import { bindingOf } from './definitions.ts'
 import type { Desired } from './desired.ts'
@@ -96,6 +97,8 @@ export interface Plan {
 export function makePlan({ manifest, items }: Desired, live: Live, options: PlanOptions, checkout?: Checkout): Plan {
   const recorded = secretPrefixesOf(live.inventories)
   const secretPrefixes = [...manifest.secretPrefixes, ...recorded, ...(live.primarySecrets ?? [])]
+  // An operator may delete the marks that came with a copy, so a set records its own all the same.
+  const ofSets = secretPrefixesOf(new Map(live.inventories.entries().filter(([set]) => !isCopySet(set))))
   const plan: Plan = {
     changes: [],
     unchanged: 0,
@@ -104,7 +107,7 @@ export function makePlan({ manifest, items }: Desired, live: Live, options: Plan
     spared: [],
     files: checkout?.records,
     secretPrefixes,
-    unrecordedSecrets: manifest.secretPrefixes.filter((prefix) => !hasPrefix(prefix, recorded)),
+    unrecordedSecrets: manifest.secretPrefixes.filter((prefix) => !hasPrefix(prefix, ofSets)),
     problems: [],
     warnings: [],
   }
