@@ -11,7 +11,7 @@ import type { Request } from '../harness/request-table.ts'
 /** Routes of later Consul versions are left out. */
 const ROUTES = ALL_ROUTES.filter(
   ({ pattern }) =>
-    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(conditional-tags|diagnostics|restart|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|replicas|raft\/skip-entry)|(agent|operator)\/top|(acl|agent)\/denials|kv-|history|operator\/(history|notify-test)|drains|failover|callers|acl\/tokens\/not-seen)/.test(
+    !/^\/v1\/(acl\/templated-|internal\/ui\/(oidc-|health-history)|agent\/(conditional-tags|diagnostics|restart|dns\/explain|metrics\/certificates)|(exported|imported)-services|internal\/rpc\/methods|catalog\/(renew|monitors)|operator\/(feature|agentless|autopilot\/missing|backups|enrollment|federation|replicas|raft\/skip-entry)|(agent|operator)\/top|(acl|agent)\/denials|kv-|history|operator\/(history|notify-test)|drains|failover|callers|acl\/tokens\/not-seen)/.test(
       pattern,
     ),
 )
