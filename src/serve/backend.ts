@@ -201,7 +201,6 @@ export type CachedMethod =
   | 'DiscoveryChain.Get'
   | 'Health.ServiceNodes'
   | 'Intention.Match'
-  | 'Peering.TrustBundleListByService'
   | 'PreparedQuery.Execute'
 
 /** A request for a leaf certificate. */

@@ -202,7 +202,6 @@ const CACHE_NAMES: Record<CachedMethod, string> = {
   'DiscoveryChain.Get': 'compiled-discovery-chain',
   'Health.ServiceNodes': 'health-services',
   'Intention.Match': 'intention-match',
-  'Peering.TrustBundleListByService': 'trust-bundles',
   'PreparedQuery.Execute': 'prepared-query',
 }
 

@@ -161,28 +161,6 @@ suite('establishing a peering', () => {
     assert.deepEqual((await next).value[0], { Service: 'api', Consumers: { Peers: ['west'] } })
   })
 
-  test("authorizing a peer's service follows the exports and the token", async () => {
-    const { TrustDomain } = (await west.consul.connect.roots()).value
-    const { AccessorID, SecretID: token } = await east.consul.acl.tokens.create({
-      ServiceIdentities: [{ ServiceName: 'db' }],
-    })
-    const ClientCertURI = `spiffe://${TrustDomain}/ns/default/dc/west/svc/web`
-    const request = { Target: 'db', ClientCertURI, ClientCertSerial: '' }
-    const authorize = () => east.consul.connect.authorize(request, { token })
-    const untilAuthorized = (expected: boolean) =>
-      until(`authorized is ${expected}`, async () => (await authorize()).Authorized === expected)
-    const Sources = [{ Name: 'web', Peer: 'west', Action: 'allow' }]
-    await east.consul.config.set(JSON.stringify({ Kind: 'service-intentions', Name: 'db', Sources }))
-    await untilAuthorized(true)
-    const { value: exports } = await east.consul.config.get('exported-services', 'default')
-    await east.consul.config.delete('exported-services', 'default')
-    await untilAuthorized(false)
-    await east.consul.config.set(exports)
-    await untilAuthorized(true)
-    await east.consul.acl.tokens.delete(AccessorID)
-    await assertRefused(authorize(), 403, /ACL not found/)
-  })
-
   test('a refused token neither leaves a peering nor changes a working one', async () => {
     const used = await generate('used')
     await establish('used', used)

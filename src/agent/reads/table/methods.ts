@@ -76,7 +76,6 @@ const READS = {
   'ConnectCA.Roots': { cache: 'refreshed' },
   'DiscoveryChain.Get': { cache: 'refreshed' },
   'Intention.Match': { cache: 'refreshed' },
-  'Peering.TrustBundleListByService': { cache: 'refreshed' },
 } as const satisfies Partial<Record<Method, KeptRead>>
 
 type Reads = typeof READS

@@ -11,11 +11,10 @@ import type { HttpResponse } from '../../../../host/host.ts'
 import { WILDCARD } from '../../../../model/config-entries/config-entry.ts'
 import { kindOf } from '../../../../model/errors.ts'
 import { describeIntention, type Intention } from '../../../../model/mesh/intention.ts'
-import type { Args, Reply } from '../../../../model/rpc.ts'
+import type { Reply } from '../../../../model/rpc.ts'
 import { issuedCertJson } from '../../../../wire/json/connect-ca.ts'
 import { struct, text } from '../../../../wire/json/decode.ts'
 import { jsonText } from '../../../../wire/json/json.ts'
-import type { CachedMethod } from '../../../backend.ts'
 import { readJson } from '../../decode/json-body.ts'
 import { badRequest, HttpError } from '../../framework/errors.ts'
 import { contextOf, type Exchange, jsonCompact, refuseOtherNamespace } from '../../framework/exchange.ts'
@@ -107,8 +106,6 @@ function serviceOf(uri: string) {
   return id
 }
 
-const BUNDLES = 'Peering.TrustBundleListByService'
-
 type Source = ReturnType<typeof serviceOf>
 
 /**
@@ -119,31 +116,32 @@ async function peersOf(exchange: Exchange, source: Source, target: string): Prom
   const { backend } = exchange
   const domain = source.host.toLowerCase()
   const args = { Datacenter: backend.self.datacenter, Token: token(exchange) }
+  const context = contextOf(exchange)
   // Without a CA, the servers are asked for the peers in any case.
-  const roots = await read(exchange, 'ConnectCA.Roots', args).catch(() => undefined)
+  const roots = await (exchange.context.useCache
+    ? backend.cached('ConnectCA.Roots', args, context).then(({ reply }) => reply)
+    : backend.call('ConnectCA.Roots', args, context)
+  ).catch(() => undefined)
   if (roots?.TrustDomain === domain) return undefined
-  const ofDomain = ({ Bundles }: Reply<typeof BUNDLES>) =>
-    Bundles.filter(({ TrustDomain }) => TrustDomain.toLowerCase() === domain)
+  const bundles = async (Kind: string) => {
+    const { Bundles } = await backend.call(
+      'Peering.TrustBundleListByService',
+      { ...args, ServiceName: target, Kind },
+      context,
+    )
+    return Bundles.filter(({ TrustDomain }) => TrustDomain.toLowerCase() === domain)
+  }
   try {
-    const ofAllPeers = { ...args, ServiceName: target, Kind: 'mesh-gateway' }
-    const cached = exchange.context.useCache ? backend.peekCached?.(BUNDLES, ofAllPeers) : undefined
     // Servers that are older than peering refuse this method, whereas they drop the connection of a gRPC call.
-    if (cached === undefined) await backend.call('Internal.PeeredUpstreams', args, contextOf(exchange))
-    if (ofDomain(cached?.reply ?? (await read(exchange, BUNDLES, ofAllPeers))).length === 0) return undefined
+    await backend.call('Internal.PeeredUpstreams', args, context)
+    if ((await bundles('mesh-gateway')).length === 0) return undefined
   } catch (error) {
     if (kindOf(error) === 'peering-disabled' || kindOf(error) === 'unknown-method') return undefined
     throw error
   }
-  return ofDomain(await read(exchange, BUNDLES, { ...args, ServiceName: target, Kind: '' }))
+  return (await bundles(''))
     .filter(({ ExportedPartition }) => (ExportedPartition || 'default') === source.partition)
     .map(({ PeerName }) => PeerName.toLowerCase())
-}
-
-/** From the agent cache, unless the API has none. */
-async function read<M extends CachedMethod>(exchange: Exchange, method: M, args: Args<M>): Promise<Reply<M>> {
-  const { backend, context } = exchange
-  if (!context.useCache) return backend.call(method, args, contextOf(exchange))
-  return (await backend.cached(method, args, contextOf(exchange))).reply
 }
 
 /** As in Envoy, a local wildcard that denies also denies the peers' services that no intention matches. */
