@@ -140,8 +140,11 @@ export interface Self {
   deregisterCheck(id: string, origin?: Origin): Promise<void>
   /** Sets the status of a TTL check. Throws `ConsulError`. @param token of the request, which has been authorized */
   updateCheck(id: string, status: string, output: string, token?: string): Promise<void>
-  /** Reports that an update of a TTL check waits for the lookup of its token, so that the check does not expire meanwhile. */
-  onUpdateDelayed(id: string): void
+  /**
+   * Keeps a TTL check from expiring for a short time, while an update waits for the lookup of its token.
+   * @returns a function that ends this
+   */
+  delayExpiry(id: string): () => void
   /** Resolves to true when local services or checks may have changed, or false on timeout or abort. */
   nextChange(timeoutMs: Millis, signal: AbortSignal): Promise<boolean>
   /**

@@ -19,6 +19,8 @@ test('heartbeats wait at most 2 s for the refresh of their token, and most not a
     assert.ok(slow.length > 0 && slow.length <= 3 && slow.every((ms) => ms < 2100), `${slow}`)
   }))
 
+const unknownToken = (n: number) => `00000000-0000-4000-8000-${String(n).padStart(12, '1')}`
+
 /** Registers a TTL check, and returns a function that tells whether it has expired. */
 async function startTtl(dc: Datacenter, TTL: string): Promise<() => Promise<boolean>> {
   await dc.sleep(5000)
@@ -41,14 +43,27 @@ test('a heartbeat that arrives just in time, as those of Vault do, counts althou
     assert.equal(await heartbeat, '200')
   }))
 
-test('heartbeats with unknown tokens delay the expiry of a check by at most 3 s', () =>
+test('heartbeats with unknown tokens do not keep a check alive', () =>
   inDatacenter(1, async (dc) => {
     const hasExpired = await startTtl(dc, '5s')
     const start = dc.world.now
-    for (let n = 0; dc.world.now < start + 8000; n++) {
-      const token = `00000000-0000-4000-8000-${String(n).padStart(12, '1')}`
-      assert.match(await dc.send('PUT /v1/agent/check/pass/c', '', { token }), /^403/)
+    for (let n = 0; dc.world.now < start + 5200; n++) {
+      assert.match(await dc.send('PUT /v1/agent/check/pass/c', '', { token: unknownToken(n) }), /^403/)
       await dc.sleep(100)
     }
     assert.equal(await hasExpired(), true)
+  }))
+
+test('lookups that never end delay the expiry of a check by at most 3 s', () =>
+  inDatacenter(1, async (dc) => {
+    const hasExpired = await startTtl(dc, '5s')
+    assert.equal(await hasExpired(), false)
+    dc.network.delay(dc.servers[0]!.ip, dc.client.ip, 600_000)
+    const heartbeats = []
+    for (let n = 0; n < 81; n++) {
+      heartbeats.push(dc.send('PUT /v1/agent/check/pass/c', '', { token: unknownToken(n) }))
+      await dc.sleep(100)
+    }
+    assert.equal(await hasExpired(), true)
+    await Promise.all(heartbeats)
   }))

@@ -271,7 +271,7 @@ function makeSelf(dev: boolean, advance: (ms: number) => Promise<void>): Self {
     registerCheck: (registration) => ask({ kind: 'register-check', registration }),
     deregisterCheck: (id) => ask({ kind: 'deregister-check', id }),
     updateCheck: (id, status, output) => ask({ kind: 'update-check', id, status, output, date: 0 }),
-    onUpdateDelayed() {},
+    delayExpiry: () => () => {},
     sidecarPorts: { min: 21000, max: 21255 },
     maintain: (request) => ask({ kind: 'maintain', ...request }),
     reload: async () => {},

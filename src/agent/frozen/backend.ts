@@ -77,7 +77,7 @@ function frozenSelf({ config, host }: FrozenDeps): Self {
     registerCheck: refuseWrite,
     deregisterCheck: refuseWrite,
     updateCheck: refuseWrite,
-    onUpdateDelayed() {},
+    delayExpiry: () => () => {},
     maintain: refuseWrite,
     reload: refuseWrite,
     leave: refuseWrite,

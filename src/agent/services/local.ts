@@ -50,7 +50,7 @@ export interface RunningLocal {
     | 'registerCheck'
     | 'deregisterCheck'
     | 'updateCheck'
-    | 'onUpdateDelayed'
+    | 'delayExpiry'
     | 'sidecarPorts'
     | 'maintain'
     | 'nextChange'
@@ -175,7 +175,10 @@ export async function runLocal(deps: LocalDeps): Promise<RunningLocal> {
         onHeartbeat(id, token)
         return driver.submit({ kind: 'update-check', id, status, output, date: host.date() })
       },
-      onUpdateDelayed: (id) => driven.send({ kind: 'update-delayed', id }),
+      delayExpiry(id) {
+        driven.send({ kind: 'update-delayed', id })
+        return () => driven.send({ kind: 'update-decided', id })
+      },
       nextChange: (timeoutMs, signal) => driver.nextChange(timeoutMs, signal),
     },
     own: core.own,

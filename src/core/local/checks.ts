@@ -132,10 +132,14 @@ export class Checks {
 
   /**
    * An update has arrived, and waits for the lookup of its token. Vault sends its updates 0.1 to 0.4 s before the TTL
-   * ends, so any slow server would otherwise fail its check. Anyone can cause a lookup, so the TTL is extended only once.
+   * ends, so any slow server would otherwise fail its check. Anyone can cause a lookup, so the extension is bounded.
    */
   awaitLookup(now: Instant, id: string): void {
     this.#expiries.extend(now, id, Math.min(this.ttlOf(id) ?? 0, TTL_GRACE_MS))
+  }
+
+  onLookupEnded(now: Instant, id: string): void {
+    this.#expiries.endExtension(now, id)
   }
 
   /** Call when a restart in place keeps updates from arriving. */

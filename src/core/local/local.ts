@@ -318,6 +318,8 @@ export class Local implements Core<LocalInput, LocalEffect> {
         return this.#checks.pauseTtls(now)
       case 'update-delayed':
         return this.#checks.awaitLookup(now, input.id)
+      case 'update-decided':
+        return this.#checks.onLookupEnded(now, input.id)
       case 'start':
         this.#checks.resumeTtls(now)
         for (const id of this.#state.restoredChecks) this.#checks.probes.runEarly(id, this.#state.shortRestart)

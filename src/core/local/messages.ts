@@ -199,6 +199,8 @@ export type LocalInput =
   | { kind: 'drain' }
   /** An update of this TTL check waits for the lookup of its token. */
   | { kind: 'update-delayed'; id: string }
+  /** That update has been refused, or has been passed on. */
+  | { kind: 'update-decided'; id: string }
   /** A new leader or server has appeared. */
   | { kind: 'leader-changed' }
   /** The cluster may have taken this node for gone, or for another. */

@@ -7,8 +7,8 @@ import { Deadlines } from '../../base/time/deadlines.ts'
 
 export class TtlTimers {
   readonly #deadlines = new Deadlines<string>()
-  /** The checks whose present deadline has been extended. */
-  readonly #extended = new Set<string>()
+  /** The checks whose present deadline is extended, and for how many updates. */
+  readonly #extended = new Map<string, { byMs: Millis; updates: number }>()
   #pausedAt: Instant | undefined
 
   set(now: Instant, id: string, leftMs: Millis): void {
@@ -16,12 +16,21 @@ export class TtlTimers {
     this.#deadlines.set(id, (this.#pausedAt ?? now) + leftMs)
   }
 
-  /** Adds `byMs` to a deadline that is nearer than that, but only once. */
+  /** Adds `byMs` to a deadline that is nearer than that, once for all updates that wait. */
   extend(now: Instant, id: string, byMs: Millis): void {
-    const leftMs = this.leftMs(now, id)
-    if (leftMs === undefined || leftMs >= byMs || this.#extended.has(id)) return
-    this.set(now, id, leftMs + byMs)
-    this.#extended.add(id)
+    const [extension, leftMs] = [this.#extended.get(id), this.leftMs(now, id)]
+    if (extension !== undefined) extension.updates++
+    else if (leftMs !== undefined && leftMs < byMs) {
+      this.set(now, id, leftMs + byMs)
+      this.#extended.set(id, { byMs, updates: 1 })
+    }
+  }
+
+  /** Takes the extension back once no update waits. */
+  endExtension(now: Instant, id: string): void {
+    const [extension, leftMs] = [this.#extended.get(id), this.leftMs(now, id)]
+    if (extension !== undefined && leftMs !== undefined && --extension.updates === 0)
+      this.set(now, id, leftMs - extension.byMs)
   }
 
   delete(id: string): void {

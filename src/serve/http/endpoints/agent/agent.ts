@@ -333,9 +333,15 @@ async function reportCheck(exchange: Exchange, status: CheckStatus, output: stri
   if (shared) return shared
   const { rest: id, backend } = exchange
   const resolving = authorizer(exchange)
-  if (resolving instanceof Promise) backend.self.onUpdateDelayed(id)
-  vetCheckUpdate(await resolving, exchange, id)
-  await backend.self.updateCheck(id, status, output, token(exchange)).catch((error: unknown) => {
+  const endDelay = resolving instanceof Promise ? backend.self.delayExpiry(id) : undefined
+  let updating: Promise<void>
+  try {
+    vetCheckUpdate(await resolving, exchange, id)
+    updating = backend.self.updateCheck(id, status, output, token(exchange))
+  } finally {
+    endDelay?.()
+  }
+  await updating.catch((error: unknown) => {
     throw backend.self.checks().some(({ check }) => check.CheckID === id) ? error : unknownCheck(id)
   })
   return done()
