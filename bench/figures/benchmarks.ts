@@ -30,7 +30,7 @@ const sizing = (agents: number): Benchmark => ({
 })
 
 export const BENCHMARKS: Record<string, Benchmark> = {
-  everything: { command: 'npm run bench -- everything --sizes 1,10,0.1', read: readEverything },
+  everything: { command: 'npm run bench -- everything --sizes 1,10,0.1 --seed 2', read: readEverything },
   everyday: { command: 'npm run bench -- --rows everyday --pairs 3 --floor', times: 3, read: readTable },
   leader: { command: 'npm run bench -- --rows leader --pairs 3 --warm-up 6 --floor', read: readTable },
   mixed: {

@@ -1,6 +1,6 @@
 /** The rows of config entries, intentions, the CA, gateways and peerings. */
 import { ingressOf } from '../data.ts'
-import { type Change, consul, del, own, post, put, read, row, unseen } from '../row.ts'
+import { type Change, consul, del, get, own, post, put, read, row, unseen } from '../row.ts'
 
 const Meta = { revision: '{fresh}' }
 const entry = (Kind: string, content: object, Name = '{service}') => put('/v1/config', { Kind, Name, Meta, ...content })
@@ -58,7 +58,11 @@ const SIDECAR_NODE: Change = {
   ]),
   shows: '{fresh}',
 }
-const authorize = { Target: '{service}', ClientCertURI: 'spiffe://a.consul/ns/default/dc/dc1/svc/{source}' }
+const authorize = (domain: string) =>
+  post('/v1/agent/connect/authorize', {
+    Target: '{service}',
+    ClientCertURI: `spiffe://${domain}/ns/default/dc/dc1/svc/{source}`,
+  })
 
 export const MESH_ROWS = [
   read('/v1/config/service-defaults', '"{service}"', DEFAULTS),
@@ -91,7 +95,11 @@ export const MESH_ROWS = [
   read('/v1/connect/intentions/match?by=destination&name={service}', '"{source}"', INTENTION),
   read('/v1/connect/intentions/match?by=source&name={source}', '"{service}"', INTENTION),
   read('/v1/connect/intentions/check?source={source}&destination={service}', 'true', unseen(INTENTION)),
-  row(post('/v1/agent/connect/authorize', authorize), '"Authorized":true', { changedBy: unseen(INTENTION) }),
+  row(authorize('{TrustDomain}'), '"Authorized":true', {
+    setup: [get('/v1/connect/ca/roots')],
+    changedBy: unseen(INTENTION),
+  }),
+  row(authorize('a.consul'), '"Authorized":true', { note: 'from another trust domain' }),
   read('/v1/connect/intentions/{intention}', '"legacy"', { write: updateById, shows: '{fresh}' }),
   row(createIntention, 'true', { after: [deleteIntention] }),
   row(deleteIntention, 'true', { before: [createIntention] }),
