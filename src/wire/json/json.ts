@@ -168,7 +168,7 @@ function escapeChar(char: string): string {
 /** Bytes as base64; null and an empty array are both encoded as `null`. */
 export function jsonBytes(bytes: Uint8Array | null): string {
   if (bytes === null || bytes.length === 0) return 'null'
-  return `"${bytes.toBase64()}"`
+  return `"${Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64')}"`
 }
 
 /** The keys in byte order, as Go sorts map keys. */
