@@ -64,13 +64,14 @@ const policiesAndRoles: Subject = {
     (c) => call('ACL.PolicySet', { Policy: policy(c) }),
     (c) => {
       const [known, Policy] = [c.earlier('ACL.PolicySet'), policy(c)]
-      return c.pick([
-        call('ACL.PolicySet', (replyOf) => ({ Policy: { ...Policy, ID: replyOf(known).ID } })),
-        call('ACL.CheckAndSet', (replyOf) => {
-          const { ID, ModifyIndex: Index } = replyOf(known)
-          return { Method: 'ACL.PolicySet', Index, Policy: { ...Policy, ID } }
-        }),
-      ])
+      return call('ACL.PolicySet', (replyOf) => ({ Policy: { ...Policy, ID: replyOf(known).ID } }))
+    },
+    (c) => {
+      const [known, Policy] = [c.earlier('ACL.PolicySet'), policy(c)]
+      return call('ACL.CheckAndSet', (replyOf) => {
+        const { ID, ModifyIndex: Index } = replyOf(known)
+        return { Method: 'ACL.PolicySet', Index, Policy: { ...Policy, ID } }
+      })
     },
     (c) => {
       const known = c.earlier('ACL.PolicySet')
