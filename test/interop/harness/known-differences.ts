@@ -209,11 +209,6 @@ export const KNOWN_DIFFERENCES: readonly KnownDifference[] = [
     applies: (ours, theirs) => ours.status === 500 && theirs.status === 503,
   },
   {
-    request: /^GET .*\(%3F%3C/,
-    reason: 'this Consul binary was built with a newer Go, which accepts more regular expressions',
-    applies: (ours, theirs) => ours.status === 500 && theirs.status === 200,
-  },
-  {
     request: /^(DELETE \/v1\/kv\/|PUT \/v1\/agent\/force-leave\/)/,
     reason: 'a switch that widens a write is refused with a value that is neither true nor false',
     applies: (ours) => ours.status === 400 && /^Invalid (recurse|prune): use true or false/.test(String(ours.body)),
