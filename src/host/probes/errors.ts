@@ -58,7 +58,7 @@ export async function dialTarget(network: 'tcp' | 'udp', address: string): Promi
   if (match === null) throw fail(`address ${address}: ${splitHostPortError(address)}`)
   const [, bracketed, plain = '', name = ''] = match
   const port = /^\d*$/.test(name) ? Number(name) : await lookupPort(network, name)
-  if (port === undefined) throw fail(`lookup ${network}/${name}: unknown port`)
+  if (port === undefined) throw fail(`address ${network}/${name}: unknown port`)
   if (port > PORT_MAX) throw fail(`address ${name}: invalid port`)
   return { host: bracketed ?? plain, port }
 }

@@ -314,7 +314,7 @@ suite('sockets', () => {
       ['nonsense', 'dial tcp: address nonsense: missing port in address'],
       ['1:2:3', 'dial tcp: address 1:2:3: too many colons in address'],
       ['127.0.0.1:99999', 'dial tcp: address 99999: invalid port'],
-      ['127.0.0.1:no-such', 'dial tcp: lookup tcp/no-such: unknown port'],
+      ['127.0.0.1:no-such', 'dial tcp: address tcp/no-such: unknown port'],
     ] as const) {
       assert.deepEqual(await run({ kind: 'tcp', address: bad, tls: null, timeout: LONG_TIMEOUT_MS }), {
         status: 'critical',

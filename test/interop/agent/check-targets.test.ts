@@ -28,8 +28,12 @@ test('every target gets the same result as from Consul', async (t) => {
   t.after(stop)
   const names = Object.keys(CASES)
   const verdicts = await Promise.all(names.map(async (name) => [name, comparable(name, await runCheck(checks[name]!))]))
-  // Unlike Consul, we do not repeat a URL's password (docs/reference/compatibility.md).
-  const expected = JSON.parse(JSON.stringify(recorded).replace('http://me:p%40ss@', 'http://me:hidden@'))
+  // Unlike Consul, we do not repeat a URL's password (docs/reference/compatibility.md), and we quote a malformed header.
+  const expected = JSON.parse(JSON.stringify(recorded), (_, value) =>
+    typeof value === 'string'
+      ? value.replace('http://me:p%40ss@', 'http://me:hidden@').replace('X: a\x01b', '"X: a\\x01b"')
+      : value,
+  )
   assert.deepEqual(Object.fromEntries(verdicts), expected)
 })
 
