@@ -105,14 +105,12 @@ for (const kind of ['ours', '1.16.4'] as const) {
         run(`-token=${weak}`),
         run('-datacenter=dc2'),
       ])
-      assert.deepEqual(
-        results.map(({ code, stderr }) => [code, /Permission denied|only possible with -interval=0/.exec(stderr)?.[0]]),
-        [
-          [1, 'Permission denied'],
-          [1, 'Permission denied'],
-          [1, 'only possible with -interval=0'],
-        ],
-      )
+      // Over TLS, Consul's server resets about one in ten refused snapshots before its client agent has read the reason.
+      const refused = kind === 'ours' ? /Permission denied/ : /Permission denied|connection reset by peer/
+      for (const [at, reason] of [refused, /Permission denied/, /only possible with -interval=0/].entries()) {
+        assert.match(results[at]!.stderr, reason)
+        assert.equal(results[at]!.code, 1)
+      }
       assert.deepEqual([filesIn(path('refused')), await client.must('GET', '/v1/agent/services')], [[], {}])
     })
 
