@@ -59,6 +59,8 @@ export interface Driver {
   readonly keyFile: string
   /** The number of cores that all machines share. Absent if each has its own. */
   readonly sharedCores?: number
+  /** Absent if the agents run without the mesh's CA. */
+  readonly hasMeshCa?: true
   now(): Instant
   sleep(ms: Millis): Promise<void>
   /** Suspends all machines, while `now` stands still. Absent if the driver cannot skip time. */

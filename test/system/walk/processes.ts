@@ -47,6 +47,7 @@ class ProcessDriver implements Driver {
   readonly network = this.#links.prefix
   readonly keyFile = join(this.#root, 'disk.keys')
   readonly sharedCores = availableParallelism()
+  readonly hasMeshCa = true
   managementToken: string = randomUUID()
   readonly #startedAt = performance.now()
   readonly #processes: Launched[] = []

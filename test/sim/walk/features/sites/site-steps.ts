@@ -8,6 +8,7 @@
 import type { ListedFailover } from '../../../../../src/api/index.ts'
 import { BOUNDS_MS } from '../../bounds.ts'
 import { endAgent, startAgent } from '../../lifecycle.ts'
+import type { Agent } from '../../model.ts'
 import { settle, waitUntil } from '../../settling.ts'
 import { NETWORK_STEPS } from '../../steps/network.ts'
 import { cycleServers } from '../../steps/outage.ts'
@@ -161,6 +162,13 @@ async function takeOver(walk: Walk, isFollowed: boolean): Promise<void> {
   scene.saved = undefined
   federation.update()
   if (third !== undefined) await restartThirdServer(walk, third.servers[0]!)
+  if (walk.driver.hasMeshCa) await rotateMeshCa(walk, server)
+}
+
+async function rotateMeshCa(walk: Walk, server: Agent): Promise<void> {
+  const path = '/v1/connect/ca/configuration'
+  const configuration = JSON.parse(String(await walk.insist(server, `GET ${path}`)))
+  await walk.insist(server, `PUT ${path}`, { ...configuration, ForceWithoutCrossSigning: true })
 }
 
 async function writeInSecondPrimary(walk: Walk): Promise<void> {
