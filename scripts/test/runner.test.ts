@@ -80,8 +80,12 @@ suite('tiers', () => {
     )
   })
 
-  test('the soak test runs alone, after the rest', () => {
-    assert.deepEqual(batches(select(['system'])).slice(1), [['test/system/soak/run.ts']])
+  test('the walks and the soak test run alone, after the rest', () => {
+    assert.deepEqual(batches(select(['system'])).slice(1), [
+      ['test/system/walk/excuses.test.ts'],
+      ['test/system/walk/walk.test.ts'],
+      ['test/system/soak/run.ts'],
+    ])
   })
 })
 

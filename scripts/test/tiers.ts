@@ -14,13 +14,13 @@ export const SOURCE_FOLDERS = ['test', 'src', 'ui', 'scripts', 'bench']
 const EXCLUSIVE = [
   'test/interop/clients/consul-template-suite.test.ts',
   'test/interop/clients/go-api.test.ts',
+  'test/system/walk/walk.test.ts',
+  'test/system/walk/excuses.test.ts',
   'test/system/soak/run.ts',
 ]
 
 /** Started last, these would leave a core idle at the end of the run. */
 const STARTED_FIRST = [
-  'test/system/walk/walk.test.ts',
-  'test/system/walk/excuses.test.ts',
   'test/system/sim/gossip.test.ts',
   'test/system/cluster/recovery.test.ts',
   'test/system/cluster/downgrade.test.ts',

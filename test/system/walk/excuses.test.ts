@@ -8,7 +8,7 @@ import { EXCUSES } from './excuses.ts'
 
 const skip = namespacesUnavailable() ?? NO_CONSUL_1_16
 /** Each plan has two clusters, and mostly waits. */
-const PLANS_AT_ONCE = 3
+const PLANS_AT_ONCE = 4
 
 suite("the walk's excuses beside Consul", { concurrency: PLANS_AT_ONCE, timeout: FILE_TIMEOUT_MS.other }, () => {
   for (const [title, plan] of Object.entries(EXCUSES))

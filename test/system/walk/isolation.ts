@@ -2,8 +2,6 @@
 
 const MARKER = 'PROCONSUL_WALK_ISOLATED'
 const UNSHARE = ['unshare', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
-/** The walk's deadlines are in real time, and other tests run beside it. Without the privilege, `nice` only warns. */
-const PRIORITY = ['nice', '-n', '-10']
 /** The shell stays, since the first process of a PID namespace gets no signals that it does not handle. */
 const SET_UP = 'ip link set lo up && mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns && "$@"; exit $?'
 
@@ -13,6 +11,6 @@ export const isIsolated = (): boolean => process.env[MARKER] !== undefined
 export function isolateThisProcess(): void {
   if (isIsolated()) return
   const program = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]
-  const command = [...PRIORITY, ...UNSHARE, 'sh', '-c', SET_UP, 'sh', ...program]
+  const command = [...UNSHARE, 'sh', '-c', SET_UP, 'sh', ...program]
   process.execve!('/usr/bin/env', ['env', `${MARKER}=1`, ...command], process.env)
 }

@@ -10,7 +10,7 @@ import { assertWalkPasses } from './command.ts'
 const NO_RELEASE = previousReleaseMissing()
 const NO_NAMESPACES = namespacesUnavailable()
 /** Each plan has its own network, and mostly waits. One after another, they would outlast the file's deadline. */
-const PLANS_AT_ONCE = 3
+const PLANS_AT_ONCE = 8
 
 function walks(title: string, plan: string, missing: string | false = false): void {
   test(title, { skip: NO_NAMESPACES ?? missing, timeout: 900_000 }, () =>
