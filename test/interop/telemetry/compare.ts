@@ -6,6 +6,7 @@ import type { ByRole, DaySummary, MetricSummary, Reading } from './summary.ts'
 
 /** The phases without elections or restarts, whose requests are all in the script. */
 const STEADY: readonly Phase[] = ['traffic', 'refusals']
+const ELECTIONS: readonly Phase[] = ['start', 'new-leader', 'quorum-back']
 /** How far the agents' own work may move a count that is about the same. */
 const SLACK = { events: 15, share: 0.25 }
 
@@ -90,6 +91,8 @@ function sameEvents(precision: Precision, phase: Phase): (ours: ByRole<number>, 
     if (precision === 'exact')
       return isSteady ? isDeepStrictEqual(ours, theirs) : isDeepStrictEqual(byKind(ours), byKind(theirs))
     if (precision === 'occurs') return isDeepStrictEqual(occurs(ours), occurs(theirs))
+    if (precision === 'elected')
+      return ours.every((count, role) => count <= theirs[role]!) && (ours[0] > 0 || !ELECTIONS.includes(phase))
     if (!isSteady) return true
     if (precision === 'scripted') return isDeepStrictEqual(ours, theirs)
     return byKind(ours).every((count, kind) => isNear(count, byKind(theirs)[kind]!))

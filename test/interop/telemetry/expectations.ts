@@ -8,10 +8,11 @@ import type { Phase } from './day.ts'
  * - `exact`, the default: the same readings, or the same number of events in each phase.
  * - `scripted`: the same number of events in the phases without elections, in which the script does not poll.
  * - `about`: about the same number in those phases, since the agents' own work adds some.
+ * - `elected`: events after each election, and never more than in Consul, whose leader repeats them every minute.
  * - `occurs`: events in the same phases. A gauge is absent, NaN, 0 or positive on the same agents.
  * - `day`: events at some time of the day. A gauge is absent, NaN or a number on the same agents.
  */
-export type Precision = 'exact' | 'scripted' | 'about' | 'occurs' | 'day'
+export type Precision = 'exact' | 'scripted' | 'about' | 'elected' | 'occurs' | 'day'
 
 /** By the first pattern that matches. Two days of Consul differ as much from each other. */
 export const PRECISION: readonly (readonly [RegExp, Precision])[] = [
@@ -20,6 +21,7 @@ export const PRECISION: readonly (readonly [RegExp, Precision])[] = [
   [/^(raft_(apply|commitTime|fsm_apply|verify_leader|leader_dispatchLog)|rpc_consistentRead)$/, 'about'],
   [/^raft_(replication_appendEntries_logs|rpc_appendEntries_storeLogs)/, 'about'],
   // Elections.
+  [/^(leader_(barrier|reconcile|reconcileMember)|raft_barrier)$/, 'elected'],
   [/^raft_(state_candidate|candidate_electSelf|rpc_requestVote|transition_heartbeat_timeout)$/, 'occurs'],
   // Timers, and measurements.
   [
@@ -77,7 +79,7 @@ export const EXCEPTIONS: readonly (readonly [RegExp, 'values' | readonly Aspect[
   [/^memberlist_health_score$/, 'values', 'Consul reports it only once it has changed'],
   [/^cache_(entries_count|fetch_\w+)$/, 'values', "Consul's servers watch the CA roots through the cache"],
   [/^grpc_server_(connection_count|connections)$/, 'values', "Consul's agents keep a gRPC connection to a server"],
-  [/^grpc_server_streams$/, ['labels'], 'Consul adds the label with the first stream'],
+  [/^grpc_server_(streams|(request|stream)_count)$/, 'values', 'their pace decides whether DNS lookups get a view'],
   [/^(fsm_(ca|system_metadata)|federation_state_get)$/, 'values', "the leaders' own reads and writes differ"],
 ]
 
