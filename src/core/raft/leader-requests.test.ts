@@ -259,6 +259,25 @@ suite('leadership transfer (thesis, section 3.10)', () => {
     )
   })
 
+  for (const fate of ['pending', 'lost'])
+    test(`does not pick a voter that takes appends while its heartbeats are ${fate}`, () => {
+      const script = new Script().leadAll()
+      for (let round = 0; round < 10; round++) {
+        script.wait(100)
+        for (const sent of script.takeEffects('send')) {
+          if (sent.peer === 's3' || !sent.heartbeat) script.accept(sent)
+          else if (fate === 'lost') script.step({ kind: 'lost', id: sent.id })
+        }
+      }
+      script.step({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
+      for (const peer of ['s2', 's3']) for (const append of script.sentTo(peer)) script.accept(append)
+      script.step({ kind: 'transfer-leadership', ticket: 2, to: null })
+      assert.deepEqual(
+        script.takeEffects('send').flatMap(({ peer, body }) => (body.type === 'timeout-now' ? [peer] : [])),
+        ['s3'],
+      )
+    })
+
   test('is rejected for the leader itself, for an unknown target and on a follower', () => {
     const script = new Script().leadAll()
     script.step(
