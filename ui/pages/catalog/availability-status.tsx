@@ -2,8 +2,8 @@
 import { Wrench } from 'lucide-preact'
 import { type Availability, type InstanceHealth, isOutage, totalOf } from '../../../src/api/overview/availability.ts'
 import { Badge, HEALTH_ICONS, Status } from '../../components/kit/index.ts'
+import { usePartTexts } from './part-texts.ts'
 import { ConditionStatus } from './parts.tsx'
-import { useTexts } from './texts.ts'
 
 export function AvailabilityStatus({
   availability,
@@ -12,7 +12,7 @@ export function AvailabilityStatus({
   availability: Availability | 'starting'
   compact?: boolean
 }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   if (!isOutage(availability)) return <ConditionStatus condition={availability} compact={compact} />
   return (
     <Status
@@ -27,13 +27,13 @@ export function AvailabilityStatus({
 }
 
 export function HealthyCount({ counts }: { counts: InstanceHealth }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   return <span class="quiet">{texts.healthyOf(counts.Passing, totalOf(counts))}</span>
 }
 
 /** For a service that is partly in maintenance. */
 export function MaintenanceBadge({ counts }: { counts: InstanceHealth | undefined }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   if (!counts?.Maintenance || counts.Maintenance === totalOf(counts)) return null
   return <Badge icon={Wrench}>{texts.inMaintenance(counts.Maintenance)}</Badge>
 }

@@ -20,7 +20,7 @@ import {
 } from '../../components/kit/index.ts'
 import type { Live } from '../../live.ts'
 import { type Searchable, searcher } from './filters.ts'
-import { useTexts } from './texts.ts'
+import { usePartTexts } from './part-texts.ts'
 
 interface ConditionProps {
   condition: Condition | 'starting'
@@ -30,7 +30,7 @@ interface ConditionProps {
 }
 
 export function ConditionStatus({ condition, isNode, compact }: ConditionProps) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   if (condition === 'starting') {
     return (
       <Status health="none" icon={Hourglass} compact={compact} title={texts.startingHelp}>
@@ -53,14 +53,14 @@ export function toneOf(condition: Condition | 'starting'): 'critical' | 'warning
 }
 
 export function CheckCounts({ counts: { passing, warning, critical } }: { counts: Counts }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   const all = passing + warning + critical
   if (all === 0) return null
   return <span class="quiet">{passing === all ? texts.allPassing(all) : texts.failingOf(all - passing, all)}</span>
 }
 
 export function Since({ onset }: { onset: Onset | undefined }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   if (onset === undefined) return null
   return (
     <span class="catalog-since">
@@ -71,7 +71,7 @@ export function Since({ onset }: { onset: Onset | undefined }) {
 }
 
 export function PeerBadge({ peer }: { peer: string | undefined }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   return peer ? (
     <Badge tone="accent" icon={Handshake}>
       {texts.fromPeer(peer)}
@@ -87,7 +87,7 @@ interface ServiceBadgesProps {
 }
 
 export function ServiceBadges({ kind, mesh, sources, peer }: ServiceBadgesProps) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   return (
     <>
       <PeerBadge peer={peer} />
@@ -115,11 +115,11 @@ const labelIn = (labels: Readonly<Record<string, string>>, name: string) =>
 
 const SOURCES = { kubernetes: 'Kubernetes', nomad: 'Nomad', terraform: 'Terraform', vault: 'Vault', aws: 'AWS' }
 const sourceLabel = (source: string) => labelIn(SOURCES, source)
-export const kindLabel = (kind: string): string => labelIn(useTexts.current().kinds, kind)
+export const kindLabel = (kind: string): string => labelIn(usePartTexts.current().kinds, kind)
 
 /** The health of what was imported through a peering that is failing. */
 export function UnknownStatus() {
-  const texts = useTexts()
+  const texts = usePartTexts()
   return (
     <Status health="none" title={texts.unknownHelp}>
       {texts.unknown}
@@ -135,7 +135,7 @@ export function useSearch<T>(properties: Searchable<T>): (row: T) => boolean {
 
 /** The search box, and while it has text or a restriction, the menu of properties to search. */
 export function Search<T>({ properties, placeholder }: { properties: Searchable<T>; placeholder: string }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   const isUsed = useQuery('filter') + useQuery('searchproperty') !== ''
   const options = Object.keys(properties).map((value) => ({ value, label: labelIn(texts.properties, value) }))
   return (
@@ -148,7 +148,7 @@ export function Search<T>({ properties, placeholder }: { properties: Searchable<
 
 /** @param counts by `status` value. The rarer ones are offered only if a row has them. */
 export function HealthFilter({ counts }: { counts: Tally }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   const common = useCommonTexts()
   const labels = {
     ...(counts.has('unreachable') && { unreachable: <ConditionStatus condition="unreachable" isNode /> }),
@@ -185,14 +185,14 @@ export function TagFilter({ counts }: { counts: Tally }) {
 }
 
 export function SourceFilter({ counts }: { counts: Tally }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   const labelOf = (source: string) => (source === 'consul' ? texts.directSource : sourceLabel(source))
   return <ValueFilter name="source" label={texts.source} counts={counts} labelOf={labelOf} />
 }
 
 /** The orders that every list offers. @param name the ID of its name column */
 export function useOrders(name: string): { value: string; label: string }[] {
-  const { orders } = useTexts()
+  const { orders } = usePartTexts()
   return [
     { value: 'Status:asc', label: orders.unhealthyFirst },
     { value: 'Status:desc', label: orders.healthyFirst },
@@ -202,7 +202,7 @@ export function useOrders(name: string): { value: string; label: string }[] {
 }
 
 export function HiddenNotice({ live, ofInstances }: { live: Live<unknown>; ofInstances?: boolean }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   const common = useCommonTexts()
   return live.filtered ? (
     <p class="quiet small">
@@ -215,7 +215,7 @@ export function HiddenNotice({ live, ofInstances }: { live: Live<unknown>; ofIns
 export const LIST_PARAMETERS = ['filter', 'searchproperty', 'status', 'source', 'kind', 'check', 'tag']
 
 export function CheckOutput({ text, copies }: { text: string; copies?: boolean }) {
-  const texts = useTexts()
+  const texts = usePartTexts()
   return (
     <div class="catalog-output">
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: long output scrolls, also by keyboard */}

@@ -7,9 +7,9 @@ import { Badge, Button, Card, Loading, Status } from '../../components/kit/index
 import { linkTo } from '../../router.ts'
 import { AvailabilityStatus, HealthyCount, MaintenanceBadge } from '../catalog/availability-status.tsx'
 import { checkLink, nodeLink, serviceLink } from '../catalog/links.ts'
+import { usePartTexts } from '../catalog/part-texts.ts'
 import { ConditionStatus, PeerBadge, Since } from '../catalog/parts.tsx'
 import { availabilityOrStarting } from '../catalog/starting.ts'
-import { useTexts as useCatalogTexts } from '../catalog/texts.ts'
 import type { Checks } from './reads.ts'
 import { useTexts } from './texts.ts'
 import { ReadFailure, Unchecked } from './unchecked.tsx'
@@ -84,7 +84,7 @@ function FailingNode({
   services,
 }: Props & { own: FailingCheck[]; services: FailingService[] }) {
   const texts = useTexts()
-  const catalog = useCatalogTexts()
+  const catalog = usePartTexts()
   const { Node, PeerName } = own[0]!
   const causes = causesOf(own)
   const affected = services.filter(({ checks }) => checks.includes(own[0]!)).map(({ service }) => service.Name)
