@@ -65,9 +65,10 @@ for (const kind of ['ours', '1.16.4'] as const) {
       await client.must('PUT', '/v1/kv/colour', '"green"')
       const plain = await snapshot('agent', '-interval=0', `-local-path=${folder}`, '-stale', '-datacenter=dc1')
       assert.equal(plain.code, 0, plain.stderr)
-      const { code, stdout } = await snapshot('agent', '-interval=0', `-local-path=${folder}`, '-retain=1', keyFlag)
-      const name = `consul-${/Saved snapshot: id=(\d{19})/.exec(stdout)?.[1]}.snap`
-      assert.deepEqual([code, filesIn(folder)], [0, [name]])
+      const encrypted = await snapshot('agent', '-interval=0', `-local-path=${folder}`, '-retain=1', keyFlag)
+      assert.equal(encrypted.code, 0, `against ${kind}: ${encrypted.stderr}`)
+      const name = `consul-${/Saved snapshot: id=(\d{19})/.exec(encrypted.stdout)?.[1]}.snap`
+      assert.deepEqual(filesIn(folder), [name])
       const [backup, damaged, decrypted] = [join(folder, name), path('damaged.snap'), path('plain.snap')]
       writeFileSync(damaged, readFileSync(backup).subarray(0, -1))
 
