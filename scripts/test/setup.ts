@@ -219,6 +219,13 @@ const RECIPES: Record<Program, Recipe> = {
       rmSync(join(folder, archive!))
     },
   },
+  // Gives that version the JavaScript of a current one.
+  'core-js': {
+    tool: 'npm',
+    contents: ['core-js@3.52.0'],
+    install: (folder, contents) =>
+      execute('npm', ['install', '--silent', '--ignore-scripts', '--prefix', folder, ...contents], { cwd: folder }),
+  },
   // The oldest version in `engines`.
   'node-oldest': node('26.0.0'),
   actionlint: conda(['actionlint=1.7']),

@@ -38,6 +38,7 @@ export type Program =
   | 'podman-newest'
   | 'docker-compose'
   | 'node-windows'
+  | 'core-js'
   | 'node-oldest'
   | 'actionlint'
   | 'npm-cache'

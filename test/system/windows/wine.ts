@@ -1,7 +1,7 @@
 /**
  * Runs the bundled command on Node.js for Windows, under Wine, in a prefix of its own. Node.js 26 needs memory APIs
- * that Wine 8 lacks, so this is Node.js 22, unless PROCONSUL_WINDOWS_EXE names the packaged executable for a newer
- * Wine.
+ * that Wine 8 lacks, so this is Node.js 22 with polyfills, unless PROCONSUL_WINDOWS_EXE names the packaged executable
+ * for a newer Wine.
  */
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,9 +13,12 @@ import { isProgram } from '../../../src/host/process/platform/commands.ts'
 import { installed, needs } from '../../support/programs.ts'
 
 const NODE = installed('node-windows', 'package/bin/node.exe')
+const CORE_JS = installed('core-js', 'node_modules/core-js/actual/index.js')
 const EXECUTABLE = process.env.PROCONSUL_WINDOWS_EXE || undefined
 export const NO_EXECUTABLE = EXECUTABLE === undefined && 'needs Wine 10, and consul.exe in PROCONSUL_WINDOWS_EXE'
-export const NO_WINE = !(await isProgram('wine')) ? 'needs wine' : NODE === undefined && needs('node-windows')
+export const NO_WINE = !(await isProgram('wine'))
+  ? 'needs wine'
+  : (NODE === undefined && needs('node-windows')) || (CORE_JS === undefined && needs('core-js'))
 
 /** The longest that a short command may take. */
 const COMMAND_MS_MAX = 180_000
@@ -105,6 +108,7 @@ export async function openWine(): Promise<Wine> {
     throw error
   }
   const node = onDriveZ(NODE!)
+  const preloads = [CORE_JS!, join(import.meta.dirname, 'raw-public-key.cjs')].flatMap((file) => ['-r', onDriveZ(file)])
   return {
     folder,
     node,
@@ -113,7 +117,7 @@ export async function openWine(): Promise<Wine> {
     close,
     consul: EXECUTABLE
       ? [onDriveZ(EXECUTABLE)]
-      : [node, '--disable-warning=ExperimentalWarning', onDriveZ(join(command, 'consul.cjs'))],
+      : [node, ...preloads, '--disable-warning=ExperimentalWarning', onDriveZ(join(command, 'consul.cjs'))],
     write: (name, content) => writeFileSync(join(folder.unix, name), content),
   }
 }
