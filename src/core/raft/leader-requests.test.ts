@@ -278,6 +278,26 @@ suite('leadership transfer (thesis, section 3.10)', () => {
       )
     })
 
+  test('picks a distant voter with heartbeats in flight before a near one that is behind', () => {
+    const script = new Script().leadAll()
+    script.step({ kind: 'propose', ticket: 1, data: new Uint8Array(1) })
+    script.accept(script.sentTo('s3')[0]!)
+    const onTheirWay = []
+    for (let round = 0; round < 50; round++) {
+      script.wait(LEFT_OUT_MS_MAX).step({ kind: 'verify', ticket: 10 + round })
+      for (const sent of script.takeEffects('send').filter(({ heartbeat }) => heartbeat)) {
+        if (sent.peer === 's2') script.accept(sent)
+        else onTheirWay.push(sent)
+      }
+      while (onTheirWay.length > 4) script.accept(onTheirWay.shift()!)
+    }
+    script.step({ kind: 'transfer-leadership', ticket: 2, to: null })
+    assert.deepEqual(
+      script.takeEffects('send').flatMap(({ peer, body }) => (body.type === 'timeout-now' ? [peer] : [])),
+      ['s3'],
+    )
+  })
+
   test('is rejected for the leader itself, for an unknown target and on a follower', () => {
     const script = new Script().leadAll()
     script.step(

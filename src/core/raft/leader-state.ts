@@ -6,7 +6,7 @@
 import type { Index, Instant, Millis, ServerId } from '../../base/text/units.ts'
 import { Decaying } from '../../base/time/decaying.ts'
 import type { AppendRequest, Server, ServerChange, SnapshotMeta } from './messages.ts'
-import { INFLIGHT_HEARTBEATS_MAX, type Progress } from './progress.ts'
+import type { Progress } from './progress.ts'
 import { reachedByMajority } from './quorum.ts'
 import type { RetainedLog } from './retained-log.ts'
 import { Tickets } from './tickets.ts'
@@ -123,25 +123,23 @@ export class LeaderState {
   }
 
   /**
-   * The other voter to transfer leadership to: one that has responded since `since` and can lead, then one whose
-   * heartbeats are answered, then the one with the highest match index, then one that has not just handed over.
+   * The other voter to transfer leadership to: one that has responded since `since` and can lead, then one that has
+   * also answered a heartbeat since, then the one with the highest match index, then one that has not just handed over.
    */
   bestSuccessor(voters: Server[], since: Instant): Progress | undefined {
-    const peers = voters.flatMap(({ id }) => this.peers.get(id) ?? [])
     const isFit = (peer: Progress) => peer.contactAt >= since && !peer.unreachable && peer.report?.mayLead !== false
-    // TimeoutNow takes the connection of the heartbeats, which can be silent while appends get through. A starved
-    // leader reads all responses late, so the peers are compared with each other.
-    const unanswered = (peer: Progress) => (peer.missedHeartbeat ? INFLIGHT_HEARTBEATS_MAX : peer.inflightHeartbeats)
-    const fewest = Math.min(...peers.filter(isFit).map(unanswered))
-    const isSilent = (peer: Progress) => unanswered(peer) > fewest + 1
+    // TimeoutNow takes the connection of the heartbeats, which can be silent while appends get through.
+    const isSilent = (peer: Progress) => peer.heartbeatAnsweredAt < since
     const holdsOff = ({ report }: Progress) => report?.holdsOff === true
-    return peers.sort(
-      (a, b) =>
-        Number(isFit(b)) - Number(isFit(a)) ||
-        Number(isSilent(a)) - Number(isSilent(b)) ||
-        b.match - a.match ||
-        Number(holdsOff(a)) - Number(holdsOff(b)),
-    )[0]
+    return voters
+      .flatMap(({ id }) => this.peers.get(id) ?? [])
+      .sort(
+        (a, b) =>
+          Number(isFit(b)) - Number(isFit(a)) ||
+          Number(isSilent(a)) - Number(isSilent(b)) ||
+          b.match - a.match ||
+          Number(holdsOff(a)) - Number(holdsOff(b)),
+      )[0]
   }
 
   /** The largest value that a majority of `voters` has reached. `own` counts only if we are one of them. */

@@ -149,7 +149,7 @@ export function onPeerResponse(
   // Even a rejection shows that the follower was still in our term, so it counts for the lease and for verification.
   peer.contacted(raft.now, sent)
   if (sent.kind === 'heartbeat' && raft.now - sent.at >= SLOW_MS) leaderState.lateHeartbeatAt = raft.now
-  if (sent.kind === 'heartbeat') peer.heartbeatAnswered((body as AppendReply).report, raft.now - sent.at)
+  if (sent.kind === 'heartbeat') peer.heartbeatAnswered(raft.now, sent.at, (body as AppendReply).report)
   else if (body.success) onPeerAccepted(raft, leaderState, peer, sent)
   else if (sent.epoch === peer.epoch) onPeerRejected(raft, peer, sent, body)
   if (sent.kind === 'append' && (body as AppendReply).awaitsCommit && body.success) peer.awaitedIndex = sent.upTo

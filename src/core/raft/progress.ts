@@ -56,6 +56,7 @@ export class Progress {
   joinsRoundAt: Instant = Number.POSITIVE_INFINITY
   heartbeatAt: Instant
   heartbeatSentAt: Instant = Number.NEGATIVE_INFINITY
+  heartbeatAnsweredAt: Instant
   /** When to send an empty append to propagate the commit index. */
   idleAt: Instant
   /** How much of the log before the last append that append has declared committed. */
@@ -103,6 +104,7 @@ export class Progress {
     this.contactAt = now
     this.acceptedAt = now
     this.heartbeatAt = now
+    this.heartbeatAnsweredAt = now
     this.idleAt = now
   }
 
@@ -180,8 +182,9 @@ export class Progress {
     if (round > this.round) this.round = round
   }
 
-  heartbeatAnswered(report: FollowerReport | undefined, tookMs: Millis): void {
-    this.roundTripMs = Math.min(tookMs, 2 * this.roundTripMs + ROUND_TRIP_STEP_MS)
+  heartbeatAnswered(now: Instant, sentAt: Instant, report: FollowerReport | undefined): void {
+    this.heartbeatAnsweredAt = now
+    this.roundTripMs = Math.min(now - sentAt, 2 * this.roundTripMs + ROUND_TRIP_STEP_MS)
     this.inflightHeartbeats--
     this.report = report
     // The follower is back, and may be needed for a quorum.
