@@ -100,6 +100,7 @@ class View {
     const instancesOf = (site: Site) => federation.dataOf(site).map(({ instances }): Instances => [...instances])
     const isCalm = federation.isCalm(own)
     const declarations = federation.dataOf(federation.primary).map(({ failover }) => failover ?? null)
+    if (federation.hasOnlyStrayPrimary && own !== federation.primary) declarations.push(null)
     if (federation.isResetting(own)) this.declaration.revive(now)
     this.declaration.update(now, declarations, !federation.isFed(own))
     this.#local.update(now, instancesOf(own), !isCalm)

@@ -81,6 +81,11 @@ export class Federation {
     return this.walk.now < site.resetUntil
   }
 
+  /** The others then take that server for the rebuilt primary, and copy its empty state (docs/reference/failures.md). */
+  get hasOnlyStrayPrimary(): boolean {
+    return this.walk.step === 'stray-server' && this.primary === this.sites[0] && this.primary.processes.size === 0
+  }
+
   /** Whether it must have answered at once, ever since that time. */
   isCalm(site: Site, since = this.walk.now): boolean {
     return since >= Math.max(site.troubledUntil, site.resetUntil, site.tokenlessUntil)
@@ -158,6 +163,7 @@ export class Federation {
   }
 
   get #isPrimaryRebuilt(): boolean {
+    if (this.hasOnlyStrayPrimary) return true
     return this.isResetting(this.primary) && this.walk.step !== 'restore' && this.walk.step !== 'recover-servers'
   }
 
