@@ -309,6 +309,20 @@ test('a server without a leader is believed, except about what has failed since'
   })
 })
 
+test('a change that only the cache has seen lasts for the whole maximum age', () => {
+  const dc = new Scene(1)
+  const cached = dc.add('cached', { dns_config: { use_cache: true }, ...answers({ max_age: '2m' }) })
+  return runIn(dc, async () => {
+    await dc.external('db', '10.0.0.1')
+    await dc.gets(cached, 'db.service', '10.0.0.1')
+    await dc.external('db', '10.0.0.2')
+    await dc.sleep(1_000)
+    dc.servers[0]!.crash()
+    await dc.sleep(100_000)
+    assert.equal(await dc.text(cached, 'db.service'), '10.0.0.1 10.0.0.2 stale')
+  })
+})
+
 test('a server that has restarted from an older snapshot cannot deny a service or a query', () => {
   const dc = new Scene(3, { acl: { enabled: false }, raft_snapshot_threshold: 50, raft_snapshot_interval: '1s' })
   const names = ['web.service', 'any-web.query']

@@ -16,7 +16,7 @@ import { UNKNOWN_AGE } from '../../../model/query.ts'
 import type { Args, CancelSignal, Method } from '../../../model/rpc.ts'
 import type { Answered, AnswerOptions, Fetched, LastKnownAnswers } from '../../../serve/last-known.ts'
 import type { OwnInstances } from '../../../serve/own-instances.ts'
-import { mayHaveAnswer, type ReadArgs, type Result, tagsOf } from '../table/methods.ts'
+import { KEPT_READS, mayHaveAnswer, type ReadArgs, type Result, tagsOf } from '../table/methods.ts'
 import { withAge } from '../table/table.ts'
 import type { Answer } from './answers.ts'
 import type { Observer } from './observer.ts'
@@ -209,7 +209,9 @@ export class LastKnown implements LastKnownAnswers {
       if (known !== undefined) return known
     }
     if (cachedMs === undefined) this.#dropIfPassedOver(read, result)
-    const ageMs = result.LastContact / NANOS_PER_MS + (cachedMs ?? 0)
+    // The age of a refreshed result includes its time in the cache.
+    const isRefreshed = KEPT_READS.get(read.query.method)?.cache === 'refreshed'
+    const ageMs = result.LastContact / NANOS_PER_MS + (isRefreshed ? 0 : (cachedMs ?? 0))
     if (ageMs > LEADERLESS_MS) this.#recorder.pull(read)
     const isNewest = this.#recorder.remember(read, result, sentAt - ageMs, sentAt)
     const unchanged = { reply, isStale: false }
