@@ -10,11 +10,11 @@ import { StepLog } from '../../host/wall-steps.ts'
 import type { AclToken } from '../../model/acl/acl.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { type ResolveToken, staticToken, UNRESTRICTED } from '../acl/resolved-token.ts'
-import { AgentCache } from './cache.ts'
+import { AgentCache, type KnowsLeader } from './cache.ts'
 import { ResultTable } from './table/table.ts'
 
 /** Creates a cache with a fake clock and RPCs that the test completes. */
-function setUp(resolveToken: ResolveToken = () => UNRESTRICTED) {
+function setUp(resolveToken: ResolveToken = () => UNRESTRICTED, knowsLeader?: KnowsLeader) {
   let now = 1000
   const timers: { at: number; run: () => void }[] = []
   const calls: { args: Record<string, unknown>; answer(reply: unknown): void; fail(error: Error): void }[] = []
@@ -37,7 +37,7 @@ function setUp(resolveToken: ResolveToken = () => UNRESTRICTED) {
       calls.push({ args: args as never, answer: resolve as never, fail: reject })
     })
   const results = new ResultTable(host)
-  const cache = new AgentCache({ host, results, caller: { call }, resolveToken })
+  const cache = new AgentCache({ host, results, caller: { call }, resolveToken, knowsLeader })
   const settle = () => new Promise<void>((done) => setImmediate(done))
   return {
     cache: Object.assign(cache, { stop: () => results.rejectRequests() }),
@@ -218,6 +218,41 @@ suite('agent cache', () => {
     assert.equal(calls.length, 1, 'retries after a delay')
     await answer({ Index: 8 })
     assert.equal((await cache.get('Health.ServiceNodes', WEB)).ageMs, 0)
+  })
+
+  async function afterOutage(hasLeader: boolean) {
+    const scene = setUp(undefined, () => hasLeader)
+    const first = scene.cache.get('Health.ServiceNodes', WEB)
+    await scene.answer({ Index: 7 })
+    await first
+    for (let failures = 0; failures < 9; failures++) {
+      await scene.turn(100_000)
+      await scene.fail()
+    }
+    await scene.turn(2000)
+    assert.equal(scene.calls.length, 0, 'the refresh pauses')
+    return scene
+  }
+
+  test('the first caller after an outage gets the current result', async () => {
+    const { cache, answer } = await afterOutage(true)
+    assert.equal(cache.peek('Health.ServiceNodes', WEB), undefined)
+    const next = cache.get('Health.ServiceNodes', WEB)
+    await answer({ Index: 8 })
+    assert.equal((await next).reply.Index, 8)
+  })
+
+  test('if that read hangs, callers wait for it only once, and briefly', async () => {
+    const { cache, turn } = await afterOutage(true)
+    const next = cache.get('Health.ServiceNodes', WEB)
+    await turn(250)
+    assert.deepEqual([(await next).hit, (await next).reply.Index], [true, 7])
+    assert.equal(cache.peek('Health.ServiceNodes', WEB)?.reply.Index, 7)
+  })
+
+  test('without a leader, no caller waits', async () => {
+    const { cache } = await afterOutage(false)
+    assert.equal(cache.peek('Health.ServiceNodes', WEB)?.reply.Index, 7)
   })
 
   test('entries without background refresh honor max-age and must-revalidate', async () => {

@@ -35,6 +35,8 @@ const IDLE_MS_MAX = 72 * 3_600_000
 const STREAMED_IDLE_MS_MAX = 20 * 60_000
 /** A hit ends a longer backoff, which would keep an entry in use outdated for up to a minute after an outage. */
 const USED_BACKOFF_MS_MAX = 2_000
+/** If the outage is over, callers wait this long for that read, and otherwise get the result from before it. */
+const RECOVERY_WAIT_MS = 250
 /** A hit on an older result that nothing refreshes has it fetched again for the next caller. */
 const REFETCH_AGE_MS = 5_000
 /** The query is held as the key, as arguments, and by the pending RPC. */
@@ -75,7 +77,7 @@ export class AgentCache {
       return void token.catch(ignoreError('`get` joins the resolution, and reports its error'))
     if (entry.closed || (token !== undefined && !results.authorize(entry, token))) return undefined
     entry.usedAt = host.now()
-    return entry.hit(options) as CachedReply<M> | undefined
+    return entry.recoversBy() === undefined ? (entry.hit(options) as CachedReply<M> | undefined) : undefined
   }
 
   async get<M extends CachedMethod>(method: M, args: Args<M>, context: CallContext = {}): Promise<CachedReply<M>> {
@@ -86,6 +88,12 @@ export class AgentCache {
     const until = MaxQueryTime > 0 ? arrivedAt + MaxQueryTime / NANOS_PER_MS : null
     const token = this.#permissionsOf(method, options)
     let entry = this.#entryFor(method, options, token instanceof Promise ? await token : token)
+    const recoversBy = entry.isFresh(options) ? entry.recoversBy() : undefined
+    if (recoversBy !== undefined) {
+      entry.watch.readNow()
+      await entry.wait(0, recoversBy, context.signal)
+      entry = this.#entryFor(method, options, undefined)
+    }
     const hit = entry.hit(options)
     if (hit !== undefined) return hit as CachedReply<M>
     let after = entry.isRefreshed ? (options.MinQueryIndex ?? 0) : 0
@@ -162,6 +170,8 @@ class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher
   #agesFrom: Instant | null = null
   /** When the last refresh in the background failed; undefined after a result. */
   #failedAt: Instant | undefined
+  /** Until when callers wait for the first read after that failure. */
+  #recoversBy: Instant | undefined
   /** The value of `expiries` when the read in flight was sent, and when the one that gave the result was. */
   #readExpiries = 0
   #resultExpiries = 0
@@ -176,6 +186,19 @@ class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher
     this.#args = args
     this.isRefreshed = KEPT_READS.get(method)?.cache === 'refreshed'
     this.watch = new Watch(shared.host, this.isRefreshed ? POLICIES.cacheRefreshed : POLICIES.cacheOnDemand, this)
+  }
+
+  /** @returns until when to wait for a new result, if the refresh is pausing after a failure and there is a leader */
+  recoversBy(): Instant | undefined {
+    if (this.#failedAt === undefined || !this.isRefreshed) return undefined
+    const now = this.host.now()
+    if (now - this.#failedAt < USED_BACKOFF_MS_MAX || !this.#knowsLeader()) return undefined
+    this.#recoversBy ??= now + RECOVERY_WAIT_MS
+    return now < this.#recoversBy ? this.#recoversBy : undefined
+  }
+
+  #knowsLeader(): boolean | undefined {
+    return this.#shared.knowsLeader?.((this.#args as ToDatacenter).Datacenter)
   }
 
   /** Counts a hit. @returns undefined if the result does not satisfy these options */
@@ -195,7 +218,7 @@ class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher
   reply(at: Instant): AnyReply {
     const result = this.result!
     if (!this.isRefreshed || result.LastContact === undefined) return result
-    const hasLeader = this.#shared.knowsLeader?.((this.#args as ToDatacenter).Datacenter) ?? result.KnownLeader
+    const hasLeader = this.#knowsLeader() ?? result.KnownLeader
     const knownLeader = hasLeader === true && this.#agesFrom === null
     const ageMs = this.#shared.results.ageMs(this.watch.age.freshAt())
     return withAge(result, ageMs - (this.host.now() - at), knownLeader)
@@ -260,6 +283,7 @@ class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher
     this.#shared.meters.fetched(this.#method, false)
     this.#agesFrom ??= this.host.now()
     this.#failedAt = this.host.now()
+    this.#recoversBy = undefined
     this.release({ error })
     if (error instanceof ConsulError && isAclError(error.code)) this.#shared.results.revoke(this)
     else if (this.result === undefined) this.#shared.results.drop(this)
