@@ -18,6 +18,7 @@ export interface TaskRequest {
 }
 
 export type TaskReply =
+  | { kind: 'ready' }
   | { kind: 'progress'; line: string }
   | { kind: 'result'; value: unknown }
   | { kind: 'error'; message: string; isDenied?: boolean }
@@ -46,4 +47,5 @@ if (isHelperProcess(USER_HELPER, import.meta.url)) {
   // The work must not go on after the command has been killed.
   process.once('disconnect', () => process.kill(process.pid, 'SIGKILL'))
   process.once('message', async (request: TaskRequest) => process.send?.(await serve(request)))
+  process.send?.({ kind: 'ready' } satisfies TaskReply)
 }

@@ -7,7 +7,7 @@ import type { RuntimeConfig } from '../../agent/config/runtime.ts'
 import { messageOf } from '../../base/message-of.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { fail } from '../../cli/command.ts'
-import { asUser } from '../as-user/run.ts'
+import { asUser, startHelpersAhead } from '../as-user/run.ts'
 import { describePlan, wayBack } from './describe.ts'
 import { convertData, giveNewDir, inspectOldData, moveNewDirAside } from './directories.ts'
 import { saveConsul, stageProconsul, unstageProconsul } from './executable.ts'
@@ -28,6 +28,8 @@ import { isSystemdRunning, systemctl } from './systemd.ts'
 import { trialFailure } from './trial.ts'
 import { awaitTurn, SPARING_SERVERS_MIN } from './turn.ts'
 
+/** Those of `asUser`: the data is converted and inspected, and a server's is also marked and guarded. */
+const TASKS_WHILE_STOPPED = { client: 2, server: 4 }
 /** A Consul leader may take this long to replicate again to a server that has been down. */
 const SERVER_SETTLE_MS: Millis = 10_000
 const SETTLE_MS: Millis = 2_000
@@ -72,6 +74,7 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
   const config = await loadAgentConfig(facts.launch, plan.owner, session.host)
   const health = await openHealth(session, config)
   let record: TakeOverRecord | undefined
+  using cleanUp = new DisposableStack()
   try {
     const servers = await checkConsul(session, plan, health, isDryRun)
     await checkProconsul(session, facts, plan, config)
@@ -89,6 +92,8 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
     await stageProconsul(plan)
     ;(await giveNewDir(plan)).close()
     await hold(plan)
+    // The other agents soon declare a stopped node failed.
+    cleanUp.use(await startHelpersAhead(plan.isServer ? TASKS_WHILE_STOPPED.server : TASKS_WHILE_STOPPED.client))
     if (health.servers !== undefined && plan.consulPid !== undefined) await awaitTurn(session, health.servers, servers)
     signal.throwIfAborted()
     await kill(plan)
@@ -103,7 +108,7 @@ async function begin(session: Session, facts: Subject, plan: Plan, isDryRun: boo
   } finally {
     health.close()
   }
-  return finish(session, { ...record, phase: 'switched' })
+  return await finish(session, { ...record, phase: 'switched' })
 }
 
 /**
