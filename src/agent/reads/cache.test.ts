@@ -243,11 +243,23 @@ suite('agent cache', () => {
   })
 
   test('if that read hangs, callers wait for it only once, and briefly', async () => {
-    const { cache, turn } = await afterOutage(true)
+    const { cache, turn, fail } = await afterOutage(true)
     const next = cache.get('Health.ServiceNodes', WEB)
     await turn(250)
     assert.deepEqual([(await next).hit, (await next).reply.Index], [true, 7])
+    await fail()
+    await turn(2000)
     assert.equal(cache.peek('Health.ServiceNodes', WEB)?.reply.Index, 7)
+  })
+
+  test('a lookup that is answered otherwise starts the read, and does not use up the wait', async () => {
+    const { cache, calls, turn, answer } = await afterOutage(true)
+    cache.peek('Health.ServiceNodes', WEB)
+    assert.equal(calls.length, 1)
+    await turn(1000)
+    const next = cache.get('Health.ServiceNodes', WEB)
+    await answer({ Index: 8 })
+    assert.equal((await next).reply.Index, 8)
   })
 
   test('without a leader, no caller waits', async () => {

@@ -77,7 +77,8 @@ export class AgentCache {
       return void token.catch(ignoreError('`get` joins the resolution, and reports its error'))
     if (entry.closed || (token !== undefined && !results.authorize(entry, token))) return undefined
     entry.usedAt = host.now()
-    return entry.recoversBy() === undefined ? (entry.hit(options) as CachedReply<M> | undefined) : undefined
+    if (entry.mayRecover()) return void entry.watch.readNow()
+    return entry.hit(options) as CachedReply<M> | undefined
   }
 
   async get<M extends CachedMethod>(method: M, args: Args<M>, context: CallContext = {}): Promise<CachedReply<M>> {
@@ -88,10 +89,8 @@ export class AgentCache {
     const until = MaxQueryTime > 0 ? arrivedAt + MaxQueryTime / NANOS_PER_MS : null
     const token = this.#permissionsOf(method, options)
     let entry = this.#entryFor(method, options, token instanceof Promise ? await token : token)
-    const recoversBy = entry.isFresh(options) ? entry.recoversBy() : undefined
-    if (recoversBy !== undefined) {
-      entry.watch.readNow()
-      await entry.wait(0, recoversBy, context.signal)
+    if (entry.mayRecover() && entry.isFresh(options)) {
+      await entry.awaitRecovery(context.signal)
       entry = this.#entryFor(method, options, undefined)
     }
     const hit = entry.hit(options)
@@ -170,7 +169,7 @@ class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher
   #agesFrom: Instant | null = null
   /** When the last refresh in the background failed; undefined after a result. */
   #failedAt: Instant | undefined
-  /** Until when callers wait for the first read after that failure. */
+  /** Until when callers wait for the read after that failure. Once it has passed, none waits before the next result. */
   #recoversBy: Instant | undefined
   /** The value of `expiries` when the read in flight was sent, and when the one that gave the result was. */
   #readExpiries = 0
@@ -188,13 +187,18 @@ class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher
     this.watch = new Watch(shared.host, this.isRefreshed ? POLICIES.cacheRefreshed : POLICIES.cacheOnDemand, this)
   }
 
-  /** @returns until when to wait for a new result, if the refresh is pausing after a failure and there is a leader */
-  recoversBy(): Instant | undefined {
-    if (this.#failedAt === undefined || !this.isRefreshed) return undefined
+  /** Whether the refresh has failed a while ago, and a read may now succeed at once. */
+  mayRecover(): boolean {
+    if (this.#failedAt === undefined || !this.isRefreshed) return false
     const now = this.host.now()
-    if (now - this.#failedAt < USED_BACKOFF_MS_MAX || !this.#knowsLeader()) return undefined
-    this.#recoversBy ??= now + RECOVERY_WAIT_MS
-    return now < this.#recoversBy ? this.#recoversBy : undefined
+    const hasWaitedInVain = this.#recoversBy !== undefined && now >= this.#recoversBy
+    return !hasWaitedInVain && now - this.#failedAt >= USED_BACKOFF_MS_MAX && this.#knowsLeader() === true
+  }
+
+  async awaitRecovery(signal: CancelSignal | undefined): Promise<void> {
+    this.#recoversBy ??= this.host.now() + RECOVERY_WAIT_MS
+    this.watch.readNow()
+    await this.wait(0, this.#recoversBy, signal)
   }
 
   #knowsLeader(): boolean | undefined {
@@ -270,7 +274,7 @@ class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher
     const index = Math.max(1, reply.Index ?? 0)
     shared.meters.fetched(this.#method, true)
     if (replaces) shared.expiries += 1
-    this.#failedAt = undefined
+    this.#failedAt = this.#recoversBy = undefined
     this.#agesFrom = this.isRefreshed ? null : this.host.now()
     this.#resultExpiries = this.#readExpiries
     shared.results.put(this, QUERY_COPIES * this.key.length + sizeOf(reply))
@@ -283,7 +287,7 @@ class CacheEntry extends SharedResult<AnyReply> implements GrantedEntry, Watcher
     this.#shared.meters.fetched(this.#method, false)
     this.#agesFrom ??= this.host.now()
     this.#failedAt = this.host.now()
-    this.#recoversBy = undefined
+    if (this.#recoversBy !== undefined && this.#failedAt < this.#recoversBy) this.#recoversBy = undefined
     this.release({ error })
     if (error instanceof ConsulError && isAclError(error.code)) this.#shared.results.revoke(this)
     else if (this.result === undefined) this.#shared.results.drop(this)
