@@ -19,8 +19,6 @@ export type Pairs = Record<string, [consul: number | null, proconsul: number | n
 
 export interface Recording {
   setup: Setup
-  /** The benchmarks that have not been repeated with that setup, each with its own. */
-  earlier?: Record<string, Setup>
   /** By benchmark: its runs, or the text that it printed. */
   results: Record<string, Pairs[] | string>
 }

@@ -12,9 +12,9 @@ import { type Recording, readRecording, type Setup, writeRecording } from './rec
 
 const HELP = `Usage: npm run bench -- figures [NAME]...
 
-Runs the named benchmarks, or all, and records their results for \`npm run docs\`. The results of the others are kept, and
-the manual names them if they are of other sources or another machine. Needs root, an idle machine, Consul 1.16.4 in
-REAL_CONSUL_1_16, and etcd in REAL_ETCD.
+Runs the named benchmarks, or all that have no result yet, and records their results for \`npm run docs\`. Results of
+other sources or another machine are discarded. Needs root, an idle machine, Consul 1.16.4 in REAL_CONSUL_1_16, and etcd
+in REAL_ETCD.
 
 ${Object.entries(BENCHMARKS)
   .map(([name, { command }]) => `  ${name.padEnd(16)}${command}`)
@@ -48,26 +48,24 @@ function measure(name: string, { command, times = 1, read }: Benchmark): Recordi
   })
 }
 
-function record(names: string[]): void {
-  const unknown = names.find((name) => !Object.hasOwn(BENCHMARKS, name))
+function record(named: string[]): void {
+  const unknown = named.find((name) => !Object.hasOwn(BENCHMARKS, name))
   if (unknown !== undefined) throw new Error(`no benchmark is named "${unknown}": --help lists them`)
-  if (!process.env.REAL_CONSUL_1_16) throw new Error('Consul 1.16.4 is needed: set REAL_CONSUL_1_16 to its path')
-  if (names.includes('leader') && !process.env.REAL_ETCD) throw new Error('etcd is needed: set REAL_ETCD to its path')
   const setup: Setup = {
     version: PROCONSUL_VERSION,
     build: hashOfSources(),
     node: process.version,
     machine: `${availableParallelism()} × ${cpus()[0]?.model}`,
   }
-  const previous = readRecording() ?? { setup, results: {} }
-  const { results } = previous
-  const setups = Object.keys(results).map((name) => [name, previous.earlier?.[name] ?? previous.setup] as const)
-  const earlier = Object.fromEntries(setups.filter(([, own]) => !isDeepStrictEqual(own, setup)))
+  const previous = readRecording()
+  const results = previous !== undefined && isDeepStrictEqual(previous.setup, setup) ? previous.results : {}
+  const names = named.length > 0 ? named : Object.keys(BENCHMARKS).filter((name) => !Object.hasOwn(results, name))
+  if (!process.env.REAL_CONSUL_1_16) throw new Error('Consul 1.16.4 is needed: set REAL_CONSUL_1_16 to its path')
+  if (names.includes('leader') && !process.env.REAL_ETCD) throw new Error('etcd is needed: set REAL_ETCD to its path')
   for (const name of names) {
     try {
       results[name] = measure(name, BENCHMARKS[name]!)
-      delete earlier[name]
-      writeRecording({ setup, earlier, results })
+      writeRecording({ setup, results })
     } catch (error) {
       console.error(`${name} was not recorded: ${error}`)
       process.exitCode = 1
@@ -77,4 +75,4 @@ function record(names: string[]): void {
 
 const { values, positionals } = parseArgs({ options: { help: { type: 'boolean' } }, allowPositionals: true })
 if (values.help) console.log(HELP)
-else record(positionals.length > 0 ? positionals : Object.keys(BENCHMARKS))
+else record(positionals)

@@ -23,13 +23,7 @@ const SIZING_SERVERS = 3
 
 /** The cells that follow a row's label, by the first word of its tag. */
 export const CELLS: Record<string, (recording: Recording, name: string) => string[]> = {
-  setup: ({ setup, earlier = {} }, name) => [
-    {
-      version: `${describeBuild(setup)}, on Node.js ${setup.node}`,
-      machine: setup.machine,
-      earlier: listEarlier(earlier),
-    }[name]!,
-  ],
+  setup: ({ setup }, name) => [{ version: describeBuild(setup), machine: setup.machine }[name]!],
   everything: (recording, name) => everythingCells(runsOf(recording, 'everything')[0]!, name),
   everyday: (recording, name) => comparison(runsOf(recording, 'everyday'), `everyday-${name}`),
   leader: (recording, name) => comparison(runsOf(recording, 'leader'), `leader-${name}`),
@@ -49,15 +43,7 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
   component: componentCells,
 }
 
-const describeBuild = ({ version, build }: Setup) => `${version}, build ${build.slice(0, 8)}`
-
-function listEarlier(earlier: Record<string, Setup>): string {
-  const bySetup = Map.groupBy(
-    Object.keys(earlier),
-    (name) => `${describeBuild(earlier[name]!)}, on ${earlier[name]!.machine}`,
-  )
-  return [...bySetup].map(([setup, names]) => `${names.join(', ')} (${setup})`).join('; ') || 'none'
-}
+const describeBuild = ({ version, build, node }: Setup) => `${version}, build ${build.slice(0, 8)}, on Node.js ${node}`
 
 function outputOf({ results }: Recording, benchmark: string): string {
   const output = results[benchmark]

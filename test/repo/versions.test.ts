@@ -64,10 +64,8 @@ test("a user's page names no earlier release", () => {
     `(?<![\\d.])(${numbers.join('|')})(?!\\.?\\d)|\\b(earlier|older)\\s+(releases?|Proconsul)\\b`,
     'gi',
   )
-  const named = PAGES.filter((page) => !HISTORICAL.test(page)).flatMap((page) => {
-    // This generated row names the builds that the figures are from.
-    const text = readPage(page).replace(/.*<!--setup:earlier-->.*/, '')
-    return (text.match(release) ?? []).map((match) => `${page}: ${match}`)
-  })
+  const named = PAGES.filter((page) => !HISTORICAL.test(page)).flatMap((page) =>
+    (readPage(page).match(release) ?? []).map((match) => `${page}: ${match}`),
+  )
   assert.deepEqual(named, [])
 })
