@@ -4,8 +4,7 @@
  *
  *   npm run bench -- scale [--keys 1000000] [--instances 100000] [--writes 8] [--data DIR]
  *
- * The results are in docs/internals/measurements.md. A directory given with --data is kept, and a later run on it
- * starts at the restart step.
+ * A directory given with --data is kept, and a later run on it starts at the restart step.
  */
 import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { get } from 'node:http'

@@ -1,7 +1,6 @@
 /** Computes the cells of the manual's tables of figures from the recording of the benchmarks. */
 import type { Pairs, Recording, Setup } from '../../bench/figures/recording.ts'
 import { median } from '../../bench/table/statistics.ts'
-import { COMPONENT_FIGURES } from './components.ts'
 
 const CONSUL = 0
 const PROCONSUL = 1
@@ -28,7 +27,6 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
   everyday: (recording, name) => comparison(runsOf(recording, 'everyday'), `everyday-${name}`),
   leader: (recording, name) => comparison(runsOf(recording, 'leader'), `leader-${name}`),
   mixed: (recording, name) => comparison(runsOf(recording, 'mixed'), `mixed-${name}`),
-  extremes: (recording, name) => comparison(runsOf(recording, 'extremes'), `mixed-${name}`),
   datacenter: (recording, name) => comparison(runsOf(recording, 'datacenter'), name),
   failover: (recording, fault) =>
     MEASURES.map((measure) => both((product) => outage(runsOf(recording, 'failover'), `${fault} ${measure}`, product))),
@@ -40,7 +38,7 @@ export const CELLS: Record<string, (recording: Recording, name: string) => strin
   envoy: (recording, label) => printedRow(outputOf(recording, 'envoy'), label),
   connect: (recording, label) => printedRow(outputOf(recording, 'connect'), label),
   start: (recording, label) => printedRow(outputOf(recording, 'start'), label),
-  component: componentCells,
+  sites: (recording, label) => printedCells(outputOf(recording, 'sites'), label),
 }
 
 const describeBuild = ({ version, build, node }: Setup) => `${version}, build ${build.slice(0, 8)}, on Node.js ${node}`
@@ -147,25 +145,19 @@ function everythingCells(run: Pairs, name: string): string[] {
   return [listed.join('; ') || 'none']
 }
 
-/** Consul's, Proconsul's and the ratio, from the line of a printed table that begins with the label. */
-function printedRow(output: string, label: string): string[] {
+/** The cells that follow the label in a printed table. */
+function printedCells(output: string, label: string): string[] {
   const rows = output.split('\n').map((line) => line.trim().split(/ {2,}/))
   const row = rows.find(([first]) => first === label)
   if (row === undefined) throw new Error(`the recorded output has no row "${label}"`)
-  return [row[1]!, row[2]!, row[3]!].map((cell) => cell.replace(/(?<=\dk?)(?=MB|ms|s$)/, ' '))
+  return row.slice(1)
 }
 
-function componentCells(recording: Recording, name: string): string[] {
-  const source = COMPONENT_FIGURES[name]
-  if (source === undefined) throw new Error(`no figure of a component is named "${name}"`)
-  const [benchmarks, pattern] = source
-  const cells = [benchmarks].flat().flatMap((benchmark) => {
-    const match = pattern.exec(outputOf(recording, benchmark))
-    if (match === null) throw new Error(`the recorded output of ${benchmark} lacks the figure "${name}"`)
-    return match.slice(1)
-  })
-  return cells.map((cell) => cell.replace(/\d+(?:\.\d+)?/g, (number) => digits(Number(number), 3)))
-}
+/** Consul's, Proconsul's and the ratio. */
+const printedRow = (output: string, label: string) =>
+  printedCells(output, label)
+    .slice(0, 3)
+    .map((cell) => cell.replace(/(?<=\dk?)(?=MB|ms|s$)/, ' '))
 
 function rangeOf(values: number[], format: (value: number) => string): string {
   const [min, max] = [format(Math.min(...values)), format(Math.max(...values))]
