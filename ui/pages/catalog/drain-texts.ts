@@ -50,7 +50,7 @@ export const useDrainTexts = defineTexts({
   'zh-CN': {
     drain: '摘流',
     question: (name) => `要对 ${name} 摘流吗？`,
-    help: '此实例及其 sidecar 代理会从服务发现中排除，即使重新注册也是如此。它们继续运行。',
+    help: '此实例及其边车代理会从服务发现中排除，即使重新注册也是如此。它们继续运行。',
     nodeHelp: '此节点的所有实例（包括之后注册的）都会从服务发现中排除。它们继续运行。',
     reason: '原因',
     needsReason: '请说明原因，以便他人判断能否停止摘流。',

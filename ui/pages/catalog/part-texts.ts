@@ -87,7 +87,7 @@ export const usePartTexts = defineTexts({
     failingOf: (failing, all) => `${failing} / ${all} 项检查异常`,
     down: '不可用',
     degraded: '部分故障',
-    sidecars: 'Sidecar 代理故障',
+    sidecars: '边车代理故障',
     sidecarsHelp: 'DNS 仍会返回这些实例，但它们收不到服务网格的流量。',
     healthyOf: (healthy, all) => `${healthy} / ${all} 个实例健康`,
     inMaintenance: (count) => `${count} 个维护中`,
