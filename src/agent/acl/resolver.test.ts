@@ -11,7 +11,7 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import { withScheduler } from '../../host/scheduler.ts'
 import type { AclPolicy, AclToken } from '../../model/acl/acl.ts'
-import { SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
+import { FIRST_TOKEN_COPY, SERVER_TOKEN } from '../../model/cluster/system-metadata.ts'
 import { ConsulError } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
 import { type ResolverDeps, serverResolver } from './resolver.ts'
@@ -80,6 +80,10 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
       const Entry = { Key: SERVER_TOKEN, Value, CreateIndex: 0, ModifyIndex: 0 }
       store.apply(++index, { type: 'SystemMetadata', body: { Datacenter: 'first', Op: 'upsert', Entry } })
     },
+    markFirstCopy(Op: 'upsert' | 'delete') {
+      const Entry = { Key: FIRST_TOKEN_COPY, Value: 'true', CreateIndex: 0, ModifyIndex: 0 }
+      store.apply(++index, { type: 'SystemMetadata', body: { Datacenter: datacenter, Op, Entry } })
+    },
     accessorOf: async (secret: string) => (await resolveToken(secret)).authorizer.accessor,
     all: async (secret: string) => (await resolveToken(secret)).authorizer.all,
   }
@@ -128,6 +132,20 @@ suite('server token resolver', () => {
     assert.equal(await mayWrite(), true)
     restore(2, 'read')
     assert.equal(await mayWrite(), false)
+  })
+
+  test('during the first copy, resolves through the primary only the tokens that it lacks', async () => {
+    const { requests, write, markFirstCopy, accessorOf } = setup({
+      datacenter: 'second',
+      tokenReplication: true,
+      ofPrimary: token('b'),
+    })
+    markFirstCopy('upsert')
+    write('a')
+    assert.deepEqual([await accessorOf('a'), await accessorOf('b')], ['of-a', 'of-b'])
+    markFirstCopy('delete')
+    await assert.rejects(accessorOf('b'), { code: 'acl-not-found' }, 'the cached copy does not outlive the mark')
+    assert.deepEqual(requests, ['b'])
   })
 
   test('with token replication, resolves through the primary until the first token is replicated', async () => {

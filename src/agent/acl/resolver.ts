@@ -10,6 +10,7 @@ import { secretsEqual } from '../../base/logging/secrets.ts'
 import { type Compile, makeCompiler } from '../../core/acl/compile.ts'
 import { makeAuthorizer, Permissions } from '../../core/acl/permissions.ts'
 import { BOOTSTRAP_INDEX_KEY } from '../../core/store/acl/acl.ts'
+import { isFirstTokenCopy } from '../../core/store/acl/acl-reads.ts'
 import { exactKey, fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
@@ -84,11 +85,9 @@ export function serverResolver(deps: ServerResolverDeps): ResolveToken {
   const remoteDeps = { ...deps, acl, datacenter, sourceDatacenter: primaryDatacenter, compile, hide }
   const watchChanges = storesTokens ? undefined : deps.watchChanges
   const remote = isPrimary ? undefined : new RemoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) })
-  /**
-   * The local state is authoritative once it holds any token, provided this is the primary datacenter or tokens are
-   * replicated.
-   */
-  const isAuthoritative = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
+  /** Whether a secondary may refuse a token that it lacks. A leader that runs Consul does not mark the first copy. */
+  const isAuthoritative = () =>
+    storesTokens && store.read((txn) => txn.tableIndex('acl-tokens') > 0 && !isFirstTokenCopy(txn))
   const isServerSecret = (secret: string) =>
     secretsEqual(deps.serverSecret, secret) || secretsEqual(serverManagementToken(store), secret)
   const newTokens = deps.catchUp && new NewTokens(host, deps.catchUp)

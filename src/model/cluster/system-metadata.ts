@@ -31,6 +31,9 @@ export const KEEP_LISTED_SERVICES = 'proconsul-keep-listed-services'
 /** Set for good once this datacenter has joined a primary as a secondary with ACLs. The value names that primary. */
 export const ACL_SECONDARY = 'proconsul-acl-secondary'
 
+/** Set in a secondary with token replication from before its first token until it has all of the primary's. */
+export const FIRST_TOKEN_COPY = 'proconsul-first-token-copy'
+
 /** The servers that autopilot removed and nothing has replaced (core/leader/missing-servers.ts). */
 export const MISSING_SERVERS = 'proconsul-missing-servers'
 

@@ -55,9 +55,6 @@ test('a local token follows a failover, and sees what its own rules allow', { ti
     await register(client, 'near', '10.2.0.1', 'passing')
     return (await primary.must<string[]>('GET', '/v1/catalog/datacenters')).length === 2
   })
-  await all.until('the first copy of the tokens', async () =>
-    /"ReplicatedTokenIndex": ?[1-9]/.test((await secondary.request('GET', '/v1/acl/replication')).body),
-  )
   async function localToken(Name: string, Rules: string): Promise<string> {
     await primary.must('PUT', '/v1/acl/policy', { Name, Rules })
     await all.until(Name, async () => (await secondary.request('GET', `/v1/acl/policy/name/${Name}`)).status === 200)

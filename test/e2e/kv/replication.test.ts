@@ -41,9 +41,6 @@ before(async () => {
     'a write',
     async () => (await dc1.request('PUT', '/v1/kv/config/secret/own?dc=dc2', 'x')).status === 200,
   )
-  await all.until('the first copy of the tokens', async () =>
-    /"ReplicatedTokenIndex": ?[1-9]/.test((await dc2.request('GET', '/v1/acl/replication')).body),
-  )
 })
 after(() => all.stop())
 

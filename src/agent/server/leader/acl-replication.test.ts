@@ -6,7 +6,9 @@ import { Registry } from '../../../base/metrics/metrics.ts'
 import { HIDDEN } from '../../../core/methods/acl/token.ts'
 import { memoryRows } from '../../../core/store/engine/memory.ts'
 import { makeStore } from '../../../core/store/store.ts'
+import { setSystemMetadata, systemMetadata } from '../../../core/store/system-metadata.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
+import { FIRST_TOKEN_COPY } from '../../../model/cluster/system-metadata.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { QueryOptions } from '../../../model/query.ts'
@@ -219,6 +221,22 @@ suite('ACL replication', () => {
     await advance(1_400)
     assert.deepEqual(tokens(), ['secret-of-t'])
     assert.match(duty.status().LastErrorMessage, /1 of the tokens wait for policies/)
+  })
+
+  test('the first copy ends only once no token waits', async () => {
+    const { duty, store, primary, setToken, publish, advance, tokens } = setup()
+    store.restore(0, (txn) => setSystemMetadata(txn, 0, FIRST_TOKEN_COPY, 'true'))
+    const progress = () => [tokens().length, store.read((txn) => systemMetadata(txn, FIRST_TOKEN_COPY))]
+    primary.tokens.push({ ...token('u'), Policies: link('late') })
+    duty.start()
+    setToken('x')
+    await publish(7)
+    await advance(500)
+    assert.deepEqual(progress(), [1, 'true'])
+    primary.policies.push(policy('late', '1'))
+    await publish(8)
+    await advance(1_500)
+    assert.deepEqual(progress(), [2, undefined])
   })
 
   test('a waiting token delays no deletion, and is stored once the primary has dropped its link', async () => {

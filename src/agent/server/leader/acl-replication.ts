@@ -9,10 +9,12 @@ import { messageOf } from '../../../base/message-of.ts'
 import { type Index, NANOS_PER_MS } from '../../../base/text/units.ts'
 import { DELETION_OVERDUE_MS, UPDATE_OVERDUE_MS, WaitingRows } from '../../../core/leader/waiting-rows.ts'
 import { POLICIES } from '../../../core/live/policies.ts'
+import { isFirstTokenCopy } from '../../../core/store/acl/acl-reads.ts'
 import type { Store } from '../../../core/store/store.ts'
 import type { Host } from '../../../host/host.ts'
 import type { AclReplicationStatus } from '../../../model/acl/methods.ts'
 import { NOT_REPLICATING } from '../../../model/acl/replication.ts'
+import { FIRST_TOKEN_COPY } from '../../../model/cluster/system-metadata.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import type { Caller, CancelSignal } from '../../../model/rpc.ts'
@@ -134,6 +136,7 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
           endBackoffs()
         }
         if (isWaiting()) return
+        if (kind === globalTokens && deps.store.read(isFirstTokenCopy)) await endFirstTokenCopy(deps)
         status = { ...status, [kind.index]: Index, LastSuccess: now() }
         Object.assign(kind.progress, { status: 1, index: Index })
         progress?.succeeded(data)
@@ -166,6 +169,12 @@ export function aclReplicationDuty(deps: AclReplicationDeps): AclReplicationDuty
       restart()
     },
   }
+}
+
+/** From now on, this datacenter's servers refuse a token that they lack without asking the primary. */
+async function endFirstTokenCopy({ config, replica }: AclReplicationDeps): Promise<void> {
+  const Entry = { Key: FIRST_TOKEN_COPY, Value: '', CreateIndex: 0, ModifyIndex: 0 }
+  await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op: 'delete', Entry } })
 }
 
 /** Has the state saved if replicating this list would delete or overwrite local rows. */

@@ -4,19 +4,26 @@ import { suite, test } from 'node:test'
 import { silentLog } from '../../../base/logging/log.ts'
 import { memoryRows } from '../../../core/store/engine/memory.ts'
 import { makeStore } from '../../../core/store/store.ts'
+import { systemMetadata } from '../../../core/store/system-metadata.ts'
 import { MANAGEMENT_POLICY_ID } from '../../../model/acl/acl.ts'
+import { EMPTY_TOKEN } from '../../../model/acl/empty-token.ts'
+import { FIRST_TOKEN_COPY } from '../../../model/cluster/system-metadata.ts'
 import type { Command } from '../../../model/command.ts'
 import { AclInitDuty } from './acl.ts'
 
 const SECRET = '11111111-1111-1111-1111-111111111111'
 
-function setup(datacenter = 'dc1') {
+function setup(datacenter = 'dc1', tokenReplication = false) {
   const store = makeStore(memoryRows())
   const written: string[] = []
   const cluster = { older: undefined as string | undefined, newer: true }
   let index = 0
   const init = new AclInitDuty({
-    config: { acl: { enabled: true, initialManagement: SECRET } as never, datacenter, primaryDatacenter: 'dc1' },
+    config: {
+      acl: { enabled: true, initialManagement: SECRET, tokenReplication } as never,
+      datacenter,
+      primaryDatacenter: 'dc1',
+    },
     host: {
       date: () => 0,
       random: { float: () => 0.5, bytes: (n: number) => new Uint8Array(n).fill(++index) } as never,
@@ -36,7 +43,7 @@ function setup(datacenter = 'dc1') {
   })
   const rules = () => store.read((txn) => txn.get('acl-policies', MANAGEMENT_POLICY_ID))?.Rules ?? ''
   const settle = () => new Promise<void>((done) => setImmediate(done))
-  return { init, written: () => written.splice(0), cluster, rules, settle }
+  return { init, store, written: () => written.splice(0), cluster, rules, settle }
 }
 
 suite('ACL initialization', () => {
@@ -59,6 +66,19 @@ suite('ACL initialization', () => {
     const { init, written } = setup('dc2')
     await init.prepare()
     assert.deepEqual(written(), ['SystemMetadata'])
+  })
+
+  test('marks the first copy only in a secondary that replicates tokens and has had none', async () => {
+    async function isMarked({ init, store }: ReturnType<typeof setup>) {
+      await init.prepare()
+      return store.read((txn) => systemMetadata(txn, FIRST_TOKEN_COPY)) !== undefined
+    }
+    const [withTokens, withOlderServer] = [setup('dc2', true), setup('dc2', true)]
+    const body = { Tokens: [{ ...EMPTY_TOKEN, AccessorID: SECRET, SecretID: SECRET }] } as never
+    withTokens.store.apply(1, { type: 'ACLTokenSet', body })
+    withOlderServer.cluster.older = 'an-old-one'
+    const clusters = [setup('dc2', true), setup('dc2'), setup('dc1', true), withTokens, withOlderServer]
+    assert.deepEqual(await Promise.all(clusters.map(isMarked)), [true, false, false, false, false])
   })
 
   test('writes only what the oldest server can read, while it is a member', async () => {

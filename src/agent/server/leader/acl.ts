@@ -1,7 +1,7 @@
 /**
  * Initializes ACLs on the primary datacenter's leader before it serves requests: the built-in policies, the anonymous
- * token and the configured initial management token. A secondary's leader records that it is one. Source: Consul's
- * agent/consul/leader.go.
+ * token and the configured initial management token. A secondary's leader records that it is one, and whether its
+ * first copy of the tokens is still to come. Source: Consul's agent/consul/leader.go.
  */
 
 import type { Log } from '../../../base/logging/log.ts'
@@ -19,7 +19,7 @@ import { type AclToken, ANONYMOUS_TOKEN_ID, MANAGEMENT_POLICY_ID } from '../../.
 import { EMPTY_TOKEN } from '../../../model/acl/empty-token.ts'
 import { policyHash, tokenHash } from '../../../model/acl/hash.ts'
 import { BUILTIN_POLICIES, OLDER_MANAGEMENT_RULES } from '../../../model/acl/policies.ts'
-import { ACL_SECONDARY, SERVER_TOKEN } from '../../../model/cluster/system-metadata.ts'
+import { ACL_SECONDARY, FIRST_TOKEN_COPY, SERVER_TOKEN } from '../../../model/cluster/system-metadata.ts'
 import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { timeOf } from '../../../model/time.ts'
@@ -78,6 +78,7 @@ export class AclInitDuty implements Duty {
     if (!config.acl.enabled) return
     await this.#writeServerToken()
     await this.#markSecondary()
+    await this.#markFirstTokenCopy()
   }
 
   /** Call when a server joins or leaves either pool: the rules to write depend on the oldest version. */
@@ -168,11 +169,10 @@ export class AclInitDuty implements Duty {
    * written while a server older than 1.9 is present: that would crash on the command and on the row in a snapshot.
    */
   async #writeServerToken(): Promise<void> {
-    const { config, host, store, replica, olderServer, newerServer } = this.#deps
+    const { host, store, olderServer, newerServer } = this.#deps
     const isNeeded = newerServer() || store.count('peerings') > 0 || this.#hasServerChecker
     if (olderServer() !== undefined || !isNeeded) return
-    const Entry = { Key: SERVER_TOKEN, Value: uuid(host.random), CreateIndex: 0, ModifyIndex: 0 }
-    await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op: 'upsert', Entry } })
+    await this.#setMetadata(SERVER_TOKEN, uuid(host.random))
   }
 
   /**
@@ -180,10 +180,25 @@ export class AclInitDuty implements Duty {
    * waits for the primary, so that a new cluster can still correct a mistyped `primary_datacenter`.
    */
   async #markSecondary(): Promise<void> {
-    const { config, store, replica, olderServer, knowsPrimary } = this.#deps
+    const { config, store, olderServer, knowsPrimary } = this.#deps
     if (this.#isAclPrimary || store.read((txn) => systemMetadata(txn, ACL_SECONDARY)) !== undefined) return
     if (olderServer() !== undefined || !knowsPrimary()) return
-    const Entry = { Key: ACL_SECONDARY, Value: config.primaryDatacenter, CreateIndex: 0, ModifyIndex: 0 }
+    await this.#setMetadata(ACL_SECONDARY, config.primaryDatacenter)
+  }
+
+  /**
+   * Has all servers ask the primary for the tokens that they lack, until the replication removes the mark. It stores
+   * them in batches and after their policies, and a local token may precede them all.
+   */
+  async #markFirstTokenCopy(): Promise<void> {
+    const { config, store, olderServer } = this.#deps
+    if (this.#isAclPrimary || !config.acl.tokenReplication || olderServer() !== undefined) return
+    if (store.read((txn) => txn.tableIndex('acl-tokens')) === 0) await this.#setMetadata(FIRST_TOKEN_COPY, 'true')
+  }
+
+  async #setMetadata(Key: string, Value: string): Promise<void> {
+    const { config, replica } = this.#deps
+    const Entry = { Key, Value, CreateIndex: 0, ModifyIndex: 0 }
     await replica.propose({ type: 'SystemMetadata', body: { Datacenter: config.datacenter, Op: 'upsert', Entry } })
   }
 

@@ -1,9 +1,12 @@
 /** Reads tokens, policies and roles for responses: links get their current names, and dangling links are dropped. */
+
 import type { Index } from '../../../base/text/units.ts'
 import type { AclLink, AclPolicy, AclRole, AclToken } from '../../../model/acl/acl.ts'
+import { FIRST_TOKEN_COPY } from '../../../model/cluster/system-metadata.ts'
 import type { ReadTxn } from '../engine/rows.ts'
 import { aclNamePrefix, exactKey, fold } from '../engine/tables.ts'
 import { readIndex } from '../read-indexes.ts'
+import { systemMetadata } from '../system-metadata.ts'
 
 type LinkTable = 'acl-policies' | 'acl-roles'
 type Owner = Pick<AclToken, 'Policies'> & Partial<Pick<AclToken, 'Roles'>>
@@ -90,3 +93,6 @@ export function roleByName(txn: ReadTxn, name: string): AclRole | undefined {
   for (const role of txn.by('acl-roles-by-name', aclNamePrefix(name))) return role
   return undefined
 }
+
+/** Whether this secondary datacenter may still lack tokens that the primary has had all along. */
+export const isFirstTokenCopy = (txn: ReadTxn): boolean => systemMetadata(txn, FIRST_TOKEN_COPY) !== undefined
