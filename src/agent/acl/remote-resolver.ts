@@ -162,6 +162,11 @@ export class RemoteResolver {
     this.#inheritance.tokens = tokens
   }
 
+  /** Has the subscribers of all cached tokens resolve them again. */
+  evictAll(): void {
+    for (const [secret] of [...this.#resolvedTokens.entries()]) this.#evict(secret)
+  }
+
   /** Servers that hang count as down, unless they have reported a change that may concern the token. */
   async #unlessOverdue(secret: string, entry: CachedToken, refresh: Promise<ResolvedToken>): Promise<ResolvedToken> {
     const { host } = this.#deps

@@ -37,7 +37,14 @@ const token = (SecretID: string): AclToken => ({
   ModifyIndex: 0,
 })
 
-function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = undefined as AclToken | undefined } = {}) {
+function setup({
+  datacenter = 'first',
+  tokenReplication = false,
+  downPolicy = 'extend-cache',
+  ofPrimary = undefined as AclToken | undefined,
+} = {}) {
+  const primary = { state: 'up' as 'up' | 'down' | 'frozen' }
+  const timers: (() => void)[] = []
   const store = makeStore(memoryRows())
   let index = 0
   const requests: string[] = []
@@ -45,7 +52,7 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
   const metrics = { ...NO_METRICS, sample: () => ({ add: (ms: number) => durations.push(ms) }) }
   const deps = {
     config: {
-      acl: { enabled: true, defaultPolicy: 'deny', downPolicy: 'extend-cache', tokenReplication, tokenTtl: 30_000 },
+      acl: { enabled: true, defaultPolicy: 'deny', downPolicy, tokenReplication, tokenTtl: 30_000 },
       datacenter,
       primaryDatacenter: 'first',
       nodeName: 'n',
@@ -54,13 +61,18 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
       soon: setImmediate,
       now: () => 1,
       date: () => 1,
-      wake: () => () => {},
+      wake(_: number, run: () => void) {
+        timers.push(run)
+        return () => {}
+      },
       metrics,
     }),
     tokens: { get: (kind: string) => (kind === 'agent_recovery' ? 'recovery' : '') },
     caller: {
       async call(_: string, { TokenID }: { TokenID: string }) {
         requests.push(TokenID)
+        if (primary.state === 'down') throw new Error('no path to datacenter')
+        if (primary.state === 'frozen') await new Promise(() => {})
         if (ofPrimary !== undefined) return { Token: ofPrimary, SourceDatacenter: 'first' }
         throw new ConsulError('acl-not-found')
       },
@@ -70,6 +82,8 @@ function setup({ datacenter = 'first', tokenReplication = false, ofPrimary = und
   const resolveToken = serverResolver({ ...deps, store, serverSecret: SERVER_SECRET })
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
   return {
+    primary,
+    timers,
     durations,
     requests,
     store,
@@ -146,6 +160,42 @@ suite('server token resolver', () => {
     markFirstCopy('delete')
     await assert.rejects(accessorOf('b'), { code: 'acl-not-found' }, 'the cached copy does not outlive the mark')
     assert.deepEqual(requests, ['b'])
+  })
+
+  function copying(downPolicy?: string) {
+    const server = setup({ datacenter: 'second', tokenReplication: true, ofPrimary: token('b'), downPolicy })
+    server.markFirstCopy('upsert')
+    server.write('a')
+    return server
+  }
+
+  for (const downPolicy of ['extend-cache', 'async-cache', 'allow', 'deny'])
+    test(`during the first copy, refuses a token that the primary does not confirm, despite ${downPolicy}`, async () => {
+      const { primary, accessorOf } = copying(downPolicy)
+      assert.equal(await accessorOf('b'), 'of-b')
+      primary.state = 'down'
+      for (const secret of ['b', 'invented']) await assert.rejects(accessorOf(secret), { code: 'acl-not-found' })
+    })
+
+  test('during the first copy, decides by its own state once the primary has not answered in time', async () => {
+    const { primary, timers, write, accessorOf } = copying()
+    primary.state = 'frozen'
+    const [copied, invented] = [accessorOf('b'), accessorOf('invented')]
+    write('b')
+    for (const run of timers.splice(0)) run()
+    await assert.rejects(invented, { code: 'acl-not-found' })
+    assert.equal(await copied, 'of-b')
+  })
+
+  test('after the first copy, has the subscribers of an uncopied token resolve it again', async () => {
+    const { resolveToken, markFirstCopy } = copying()
+    const resolved = await resolveToken('b')
+    let isRevoked = false
+    resolved.onRevoke(() => {
+      isRevoked = true
+    })
+    markFirstCopy('delete')
+    assert.ok(isRevoked)
   })
 
   test('with token replication, resolves through the primary until the first token is replicated', async () => {

@@ -23,6 +23,7 @@ import { type CatchUp, NewTokens } from './new-tokens.ts'
 import { type LocalAcls, RemoteResolver, type WatchChanges } from './remote-resolver.ts'
 import { type ResolveToken, staticToken, UNRESTRICTED } from './resolved-token.ts'
 import { stateResolver } from './state-resolver.ts'
+import { uncopiedTokenResolver } from './uncopied-tokens.ts'
 
 export interface ResolverDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter' | 'nodeName'>
@@ -82,18 +83,25 @@ export function serverResolver(deps: ServerResolverDeps): ResolveToken {
    * primary deletes them.
    */
   const storesTokens = isPrimary || acl.tokenReplication
-  const remoteDeps = { ...deps, acl, datacenter, sourceDatacenter: primaryDatacenter, compile, hide }
   const watchChanges = storesTokens ? undefined : deps.watchChanges
-  const remote = isPrimary ? undefined : new RemoteResolver({ ...remoteDeps, watchChanges, local: localAcls(store) })
-  /** Whether a secondary may refuse a token that it lacks. A leader that runs Consul does not mark the first copy. */
-  const isAuthoritative = () =>
-    storesTokens && store.read((txn) => txn.tableIndex('acl-tokens') > 0 && !isFirstTokenCopy(txn))
+  const source = { sourceDatacenter: primaryDatacenter, watchChanges, local: localAcls(store) }
+  const remoteDeps = { ...deps, ...source, acl, datacenter, compile, hide }
+  const remote = isPrimary ? undefined : new RemoteResolver(remoteDeps)
+  const resolveUncopied = !isPrimary && storesTokens ? uncopiedTokenResolver(remoteDeps) : undefined
+  /** Until then, the primary resolves all tokens as if they were not replicated. */
+  const hasTokens = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
   const isServerSecret = (secret: string) =>
     secretsEqual(deps.serverSecret, secret) || secretsEqual(serverManagementToken(store), secret)
   const newTokens = deps.catchUp && new NewTokens(host, deps.catchUp)
   const resolveOther: ResolveToken = (secret) => {
     if (isServerSecret(secret)) return SERVER_ACCESS
-    if (remote !== undefined && !isAuthoritative()) return remote.resolve(secret)
+    if (remote !== undefined && !hasTokens()) return remote.resolve(secret)
+    if (resolveUncopied === undefined || !store.read(isFirstTokenCopy)) return resolveMissing(secret)
+    // The copy goes on meanwhile.
+    const found = resolveUncopied(secret).then((confirmed) => confirmed ?? resolveLocal(secret))
+    return droppable(found.then((resolved) => resolved ?? resolveMissing(secret)))
+  }
+  const resolveMissing: ResolveToken = (secret) => {
     if (secret === ANONYMOUS_SECRET) return staticToken(compile([], ANONYMOUS_TOKEN_ID))
     if (deps.isCaughtUp?.() === false) throw new ConsulError('no-leader', NOT_CAUGHT_UP)
     const retried = newTokens?.retry(secret, () => resolveLocal(secret))
@@ -106,7 +114,7 @@ export function serverResolver(deps: ServerResolverDeps): ResolveToken {
     return droppable(resolved.then((found) => found ?? resolveOther(secret)))
   }
   const lookupTurns = (secret: string) =>
-    remote === undefined || isAuthoritative() || isServerSecret(secret) ? undefined : remote.lookupTurns(secret)
+    remote === undefined || hasTokens() || isServerSecret(secret) ? undefined : remote.lookupTurns(secret)
   return withAgentTokens(deps, resolve, lookupTurns)
 }
 

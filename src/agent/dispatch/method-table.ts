@@ -11,6 +11,7 @@ import { connectDisabledMethods } from '../../core/methods/mesh/connect-ca.ts'
 import { failoverUpdates } from '../../core/methods/sites/failover.ts'
 import type { MethodTable } from '../../core/methods/table.ts'
 import type { Host } from '../../host/host.ts'
+import { tokenOfAuthorizer } from '../acl/resolved-token.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 
 export function methodTable(config: RuntimeConfig, host: Pick<Host, 'date'>): MethodTable {
@@ -19,7 +20,7 @@ export function methodTable(config: RuntimeConfig, host: Pick<Host, 'date'>): Me
     ...allMethods,
     ...(!config.connect.enabled && connectDisabledMethods),
     ...(config.acl.enabled
-      ? tokenReadMethods({ ...config.acl, datacenter, nodeName, now: host.date })
+      ? tokenReadMethods({ ...config.acl, datacenter, nodeName, now: host.date, tokenOf: tokenOfAuthorizer })
       : aclDisabledMethods),
     'Failover.Updates': failoverUpdates(config.acl.enabled),
     ...(config.acl.keyListPolicy && keyListPolicyMethods),

@@ -2,10 +2,12 @@ import assert from 'node:assert/strict'
 import { suite, test } from 'node:test'
 import { makeCluster } from '../../../../test/support/cluster.ts'
 import { type AclPolicy, type AclToken, aclAuthMethod, aclBindingRule } from '../../../model/acl/acl.ts'
+import { FIRST_TOKEN_COPY } from '../../../model/cluster/system-metadata.ts'
 import { withDefaults } from '../../../model/fields.ts'
 import { msOf, ZERO_TIME } from '../../../model/time.ts'
 import { allowAll } from '../../acl/authorizer.ts'
 import { makeCompiler } from '../../acl/compile.ts'
+import { setSystemMetadata } from '../../store/system-metadata.ts'
 import { normalizeServiceIdentities } from './grants.ts'
 import { aclTokenMethods, tokenReadMethods } from './token.ts'
 
@@ -174,6 +176,18 @@ suite('tokens and policies', () => {
     assert.deepEqual([listed(a!), listed(b!)], [['renamed'], ['moved', 'renamed']])
     call('ACL.TokenDelete', { TokenID: both })
     assert.deepEqual([listed(a!), listed(b!)], [[], ['moved']])
+  })
+
+  test("only during a secondary's first copy, a request reads its own token from the primary, with all links", () => {
+    const { store } = makeCluster()
+    const own = { ...TOKEN, SecretID: 'own', Policies: [{ ID: 'uncopied', Name: 'uncopied' }] }
+    const server = { defaultPolicy: 'deny', downPolicy: 'deny', nodeName: 'n', datacenter: 'dc2', now: () => 0 }
+    const { 'ACL.TokenRead': method } = tokenReadMethods({ ...server, tokenOf: () => own })
+    const read = (TokenID: string) => store.read((txn) => method.run(txn, { TokenID, TokenIDType: 'secret' }, allowAll))
+    assert.throws(() => read('own'), /ACL not found/)
+    store.restore(1, (txn) => setSystemMetadata(txn, 1, FIRST_TOKEN_COPY, 'true'))
+    assert.deepEqual(read('own').Token, own)
+    assert.throws(() => read('other'), /ACL not found/)
   })
 
   test('expired tokens are not returned, even before they are deleted', () => {

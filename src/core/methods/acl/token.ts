@@ -24,10 +24,12 @@ import type { Command } from '../../../model/command.ts'
 import { ConsulError } from '../../../model/errors.ts'
 import { type GoTime, msOf, timeOf } from '../../../model/time.ts'
 import type { Authorizer } from '../../acl/authorizer.ts'
+import { untracked } from '../../acl/denial-tracker.ts'
 import { collectPolicies } from '../../acl/grants.ts'
 import { withNormalizedTemplates } from '../../acl/templated.ts'
 import { tokenByAccessor } from '../../store/acl/acl.ts'
 import {
+  isFirstTokenCopy,
   LinkReader,
   linksIndex,
   roleWithCurrentLinks,
@@ -134,6 +136,8 @@ export interface TokenReadContext {
   datacenter: string
   /** Wall clock, used to hide expired tokens. */
   now(): WallMs
+  /** The token behind a request's permissions, which the primary may have supplied. */
+  tokenOf?(authorizer: Authorizer): AclToken | undefined
 }
 
 /** The token read methods that depend on server settings. */
@@ -184,10 +188,12 @@ function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
       requireTokenAccess(authorizer, 'read')
       vetId('token', TokenID)
     }
-    const found = byAccessor ? reachableToken(txn, authorizer, 'read', TokenID) : tokenBySecret(txn, TokenID)
+    const stored = byAccessor ? reachableToken(txn, authorizer, 'read', TokenID) : tokenBySecret(txn, TokenID)
+    const found = stored ?? (byAccessor || Expanded === true ? undefined : uncopied(txn, authorizer, TokenID, server))
     if (found === undefined) throw notFound('token does not exist')
     if (isExpired(found, server.now())) throw notFound('token has expired')
-    const shown = tokenWithCurrentLinks(txn, found)
+    // The links of an uncopied token are current in the primary, although this datacenter may lack their rows.
+    const shown = stored === undefined ? found : tokenWithCurrentLinks(txn, stored)
     const Token = byAccessor ? visibleToken(shown, authorizer) : shown
     const Redacted = Token.SecretID === HIDDEN
     const expansion = Expanded === true ? yield* expanded(txn, found, server) : NOT_EXPANDED
@@ -195,6 +201,12 @@ function tokenRead(server: TokenReadContext): Read<'ACL.TokenRead'> {
     const Index = Math.max(txn.tableIndex('acl-tokens'), linksIndex(txn, [found]), expandedAt)
     return { Index, Token, Redacted, SourceDatacenter: server.datacenter, ...expansion }
   })
+}
+
+/** Lets a client agent resolve a token that the first copy has not reached yet. */
+function uncopied(txn: ReadTxn, authorizer: Authorizer, secret: string, server: TokenReadContext) {
+  const own = isFirstTokenCopy(txn) ? server.tokenOf?.(untracked(authorizer)) : undefined
+  return own?.SecretID === secret && !own.Local ? own : undefined
 }
 
 const NOT_EXPANDED: ExpandedToken = {
