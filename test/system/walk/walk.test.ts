@@ -20,8 +20,13 @@ function walks(title: string, plan: string, missing: string | false = false): vo
 
 const everyAgent = (step: string) => ['s2', 's3', 's1', 'c1', 'c2'].map((id) => `${step} ${id}; wait 15`).join('; ')
 
+/** Lookups wait while an agent restarts in place, which takes as long as its share of the CPU allows. */
+const needsIdleMachine = (plan: string) => /[:;] restart /.test(plan)
+
+for (const [title, plan] of Object.entries(REGRESSIONS)) if (needsIdleMachine(plan)) walks(title, plan)
+
 suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: FILE_TIMEOUT_MS.other }, () => {
-  for (const [title, plan] of Object.entries(REGRESSIONS)) walks(title, plan)
+  for (const [title, plan] of Object.entries(REGRESSIONS)) if (!needsIdleMachine(plan)) walks(title, plan)
   walks(
     'servers with encryption at rest lose power, move and are added, between partitions',
     'seed=3 servers=3 clients=2 join=s1 encryption dc2 leases neighbour roles: role c2 primary; wait 5; cut c2; wait 11; power-off s1; lease; role c1 none; wait 8; start s1 new-address used-address; heal; cut c2 w1; heal; wait 65; misjoin s1 inbound; wait 69; register c2 none; wait 17; restart c1; wait 21; start s4 empty; power-off s1',
