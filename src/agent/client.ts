@@ -5,7 +5,7 @@
  */
 
 import { stop } from '../base/disposables.ts'
-import { clientResolver } from './acl/resolver.ts'
+import { clientResolver } from './acl/client-resolver.ts'
 import { makeFeatureGate } from './dispatch/feature-gate.ts'
 import { makeGate } from './dispatch/gate/gate.ts'
 import { reloadableLimit } from './dispatch/gate/rate-limit.ts'

@@ -60,7 +60,8 @@ export interface ServerDeps extends NodeDeps {
 
 export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const { host, tls, grpc, reloads, disposables } = deps
-  const { datacenter, bindAddr } = deps.config
+  const { datacenter, primaryDatacenter, bindAddr } = deps.config
+  const secondary = datacenter === primaryDatacenter ? undefined : await import('./server/leader/secondary.ts')
 
   // Replicated state and membership.
   const port = await bindPort(deps)
@@ -88,7 +89,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
   const supported = supportedFeatures(datacenter, pools)
   const results = new ResultTable(host)
   const forwarding = openForwarding(agent, { raft, pools, results, features: supported, federation })
-  const acls = openServerAcls(agent, { raft, pools, forwarding })
+  const acls = openServerAcls(agent, { raft, pools, forwarding }, secondary?.secondaryResolvers)
   const { resolveToken, internalToken } = acls
   const hasProxy = (name: string) => raft.store.read((txn) => nodeHasProxy(txn, name))
   const features = makeFeatureGate({ datacenter, pools, supported, resolveToken, hasProxy })
@@ -187,8 +188,7 @@ export async function startServer(deps: ServerDeps): Promise<RunningNode> {
     })
   if (enrollment !== undefined) duties.push(enrollment.duty)
   const leaderDeps = { raft, pools, forwarding, dispatch, ownStats, writeQueues, internalToken, duties, enrollment }
-  const isPrimary = datacenter === agent.config.primaryDatacenter
-  const leader = openLeader(agent, leaderDeps, isPrimary ? undefined : await import('./server/leader/secondary.ts'))
+  const leader = openLeader(agent, leaderDeps, secondary)
   snapshots.afterRestore(() => {
     use.noteRestore()
     return leader.reassert()

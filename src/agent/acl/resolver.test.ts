@@ -15,6 +15,7 @@ import { FIRST_TOKEN_COPY, SERVER_TOKEN } from '../../model/cluster/system-metad
 import { ConsulError } from '../../model/errors.ts'
 import { timeOf } from '../../model/time.ts'
 import { type ResolverDeps, serverResolver } from './resolver.ts'
+import { secondaryResolvers } from './secondary-resolvers.ts'
 
 const SERVER_SECRET = '00000000-1111-1111-1111-111111111111'
 const token = (SecretID: string): AclToken => ({
@@ -79,7 +80,7 @@ function setup({
     },
     log: silentLog,
   } as unknown as ResolverDeps
-  const resolveToken = serverResolver({ ...deps, store, serverSecret: SERVER_SECRET })
+  const resolveToken = serverResolver({ ...deps, store, serverSecret: SERVER_SECRET, secondaryResolvers })
   const options = { CAS: false, AllowMissingLinks: false, ProhibitUnprivileged: false, FromReplication: false }
   return {
     primary,

@@ -1,9 +1,8 @@
 /**
- * Builds an agent's token resolver, which resolves a secret from the agent's own tokens, the local state store, or
- * other servers.
+ * Builds a server's token resolver, which resolves a secret from the agent's own tokens, the local state store, or the
+ * primary datacenter. A client agent's resolver shares the first part.
  */
 
-import type { CarryOver } from '../../base/carry-over.ts'
 import { ignoreError } from '../../base/ignore-error.ts'
 import type { Log } from '../../base/logging/log.ts'
 import { secretsEqual } from '../../base/logging/secrets.ts'
@@ -11,7 +10,7 @@ import { type Compile, makeCompiler } from '../../core/acl/compile.ts'
 import { makeAuthorizer, Permissions } from '../../core/acl/permissions.ts'
 import { BOOTSTRAP_INDEX_KEY } from '../../core/store/acl/acl.ts'
 import { isFirstTokenCopy } from '../../core/store/acl/acl-reads.ts'
-import { exactKey, fold } from '../../core/store/engine/tables.ts'
+import { exactKey } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import type { Host } from '../../host/host.ts'
 import { ANONYMOUS_SECRET, ANONYMOUS_TOKEN_ID, ROOT_SECRETS } from '../../model/acl/acl.ts'
@@ -20,10 +19,10 @@ import { ConsulError, ERRORS } from '../../model/errors.ts'
 import type { Caller } from '../../model/rpc.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { type CatchUp, NewTokens } from './new-tokens.ts'
-import { type LocalAcls, RemoteResolver, type WatchChanges } from './remote-resolver.ts'
+import type { WatchChanges } from './remote-resolver.ts'
 import { type ResolveToken, staticToken, UNRESTRICTED } from './resolved-token.ts'
+import type { secondaryResolvers } from './secondary-resolvers.ts'
 import { stateResolver } from './state-resolver.ts'
-import { uncopiedTokenResolver } from './uncopied-tokens.ts'
 
 export interface ResolverDeps {
   config: Pick<RuntimeConfig, 'acl' | 'datacenter' | 'primaryDatacenter' | 'nodeName'>
@@ -39,21 +38,10 @@ export interface ResolverDeps {
 }
 
 /** Registers a secret for redaction in logs. The anonymous token's secret is public and is not redacted. */
-function redactor({ secrets }: Log): (secret: string) => void {
+export function redactor({ secrets }: Log): (secret: string) => void {
   return (secret) => {
     if (secret !== ANONYMOUS_SECRET) secrets.hide(secret)
   }
-}
-
-/** Token resolver of a client agent. */
-export function clientResolver(deps: ResolverDeps & { carryOver: CarryOver }): ResolveToken {
-  const { acl, datacenter } = deps.config
-  if (!acl.enabled) return () => UNRESTRICTED
-  const compile = makeCompiler(acl.defaultPolicy, (message) => deps.log.warn(message))
-  const hide = redactor(deps.log)
-  const remote = new RemoteResolver({ ...deps, acl, datacenter, sourceDatacenter: datacenter, compile, hide })
-  remote.inherit(deps.carryOver.keep('resolved-tokens', () => remote.handOver()))
-  return withAgentTokens(deps, remote.resolve, remote.lookupTurns)
 }
 
 export interface ServerResolverDeps extends ResolverDeps {
@@ -64,6 +52,8 @@ export interface ServerResolverDeps extends ResolverDeps {
   isCaughtUp?(): boolean
   /** Absent if the state follows no leader. */
   catchUp?: CatchUp
+  /** May be undefined only in the primary datacenter. */
+  secondaryResolvers: typeof secondaryResolvers | undefined
 }
 
 /** Clients discard a token that is not found, and agents cache that answer. After this one they retry. */
@@ -83,11 +73,9 @@ export function serverResolver(deps: ServerResolverDeps): ResolveToken {
    * primary deletes them.
    */
   const storesTokens = isPrimary || acl.tokenReplication
-  const watchChanges = storesTokens ? undefined : deps.watchChanges
-  const source = { sourceDatacenter: primaryDatacenter, watchChanges, local: localAcls(store) }
-  const remoteDeps = { ...deps, ...source, acl, datacenter, compile, hide }
-  const remote = isPrimary ? undefined : new RemoteResolver(remoteDeps)
-  const resolveUncopied = !isPrimary && storesTokens ? uncopiedTokenResolver(remoteDeps) : undefined
+  const remoteDeps = { ...deps, acl, datacenter, sourceDatacenter: primaryDatacenter, compile, hide }
+  const secondary = isPrimary ? undefined : deps.secondaryResolvers?.(store, storesTokens, remoteDeps)
+  const [remote, resolveUncopied] = [secondary?.remote, secondary?.uncopied]
   /** Until then, the primary resolves all tokens as if they were not replicated. */
   const hasTokens = () => storesTokens && store.read((txn) => txn.tableIndex('acl-tokens')) > 0
   const isServerSecret = (secret: string) =>
@@ -123,17 +111,6 @@ function droppable<T>(pending: Promise<T>): Promise<T> {
   return pending
 }
 
-function localAcls(store: Store): LocalAcls {
-  return {
-    policy: (id) => store.read((txn) => txn.get('acl-policies', fold(id))),
-    role: (id) => store.read((txn) => txn.get('acl-roles', fold(id))),
-    onChange(run) {
-      store.onReplace(run)
-      store.onChange(['acl-policies', 'acl-roles'], () => run())
-    },
-  }
-}
-
 const SERVER_ACCESS = staticToken({ allowed: () => true, all: true, accessor: SERVER_TOKEN })
 
 /**
@@ -155,7 +132,7 @@ function unknownToken(store: Store): ConsulError {
  * Resolves the tokens that need no server first, so that a partitioned agent can still be managed with its recovery
  * token.
  */
-function withAgentTokens(
+export function withAgentTokens(
   { config, host, tokens }: ResolverDeps,
   resolveToken: ResolveToken,
   lookupTurns: ResolveToken['lookupTurns'] & {},

@@ -8,7 +8,7 @@ import { makeChangeFeed } from '../acl/change-feed.ts'
 import type { WatchChanges } from '../acl/remote-resolver.ts'
 import type { Authorize, ResolveToken } from '../acl/resolved-token.ts'
 import { authorizeWith } from '../acl/resolved-token.ts'
-import type { ResolverDeps } from '../acl/resolver.ts'
+import type { ResolverDeps, ServerResolverDeps } from '../acl/resolver.ts'
 import { serverResolver } from '../acl/resolver.ts'
 import type { Pools } from '../network/gossip/pools.ts'
 import type { RaftState } from '../raft/open.ts'
@@ -36,6 +36,7 @@ export function openServerAcls(
     pools,
     forwarding,
   }: { raft: Pick<RaftState, 'store' | 'replica'>; pools: Pools; forwarding: Forwarding },
+  secondaryResolvers: ServerResolverDeps['secondaryResolvers'],
 ): ServerAcls {
   const { primaryDatacenter: datacenter } = config
   const { pool, router, callRemote } = forwarding
@@ -58,6 +59,7 @@ export function openServerAcls(
   const resolveToken = serverResolver({
     serverSecret,
     isCaughtUp,
+    secondaryResolvers,
     catchUp: leaderCatchUp({ host, store, replica, pool }),
     config,
     host,

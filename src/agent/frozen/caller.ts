@@ -12,6 +12,7 @@ import type { Args, CallContext, Caller, Method, Reply } from '../../model/rpc.t
 import { decideAccess } from '../acl/handlers.ts'
 import { authorizeWith, type ResolveToken } from '../acl/resolved-token.ts'
 import { serverResolver } from '../acl/resolver.ts'
+import { secondaryResolvers } from '../acl/secondary-resolvers.ts'
 import type { RuntimeConfig } from '../config/runtime.ts'
 import { autopilotConfiguration } from '../dispatch/handlers/operator.ts'
 import { methodTable } from '../dispatch/method-table.ts'
@@ -43,8 +44,8 @@ const ONLY_REPLICA: ReplicaStatus = {
 /** The snapshot's tokens resolve too: a prepared query may hold one. It is the listener that keeps them out. */
 export function frozenResolver({ config, host, store, viewer }: FrozenDeps): ResolveToken {
   const deps = { config, host, log: host.log, tokens: { get: () => '' }, caller: { call: notInSnapshot } }
-  const stored = serverResolver({ ...deps, store, serverSecret: '' })
-  const own = serverResolver({ ...deps, store: viewer.store, serverSecret: '' })
+  const stored = serverResolver({ ...deps, store, serverSecret: '', secondaryResolvers })
+  const own = serverResolver({ ...deps, store: viewer.store, serverSecret: '', secondaryResolvers })
   return (secret) => (secret === viewer.token.SecretID ? own(secret) : stored(secret))
 }
 

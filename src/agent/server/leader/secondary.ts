@@ -7,6 +7,8 @@ import type { LeaderDeps, LeadingServer } from './leading-server.ts'
 import { replicationDuty } from './replication.ts'
 import type { ReplicationProgress } from './replication-progress.ts'
 
+export { secondaryResolvers } from '../../acl/secondary-resolvers.ts'
+
 export function openSecondary(
   { config, host, tokens, disposables }: LeaderDeps,
   { raft: { store, replica, copies }, pools }: LeadingServer,

@@ -15,6 +15,7 @@ import type { DenialRecorder } from '../../acl/denials/recorder.ts'
 import { identityOf } from '../../acl/identity.ts'
 import { authorizeWith } from '../../acl/resolved-token.ts'
 import { serverResolver } from '../../acl/resolver.ts'
+import { secondaryResolvers } from '../../acl/secondary-resolvers.ts'
 import { methodTable } from '../../dispatch/method-table.ts'
 import { releaseUnusedMemory } from '../../telemetry/unused-memory.ts'
 import { applyPacked } from './entries.ts'
@@ -71,7 +72,7 @@ export function workerBackend({ data, host, status, channel }: WorkerBackendDeps
     return call('ACL.TokenRead', { Token, TokenID: Token, TokenIDType: 'secret', AllowStale: true }).then(catchUp)
   }
   const resolverDeps = { config, host, tokens, store, log, caller: { call }, serverSecret: '', catchUp: awaitToken }
-  const resolveToken = serverResolver(resolverDeps)
+  const resolveToken = serverResolver({ ...resolverDeps, secondaryResolvers })
   if (host.callers !== undefined)
     host.callers.identityOf = (token, activity) => identityOf(resolveToken, token, activity)
   if (host.denials !== undefined) host.denials.tokens = { resolveToken, defaultToken: () => tokens.get('default') }

@@ -1,0 +1,51 @@
+/** How a server of a secondary datacenter resolves tokens through the primary. The primary's servers do not load it. */
+import type { Millis } from '../../base/text/units.ts'
+import { isFirstTokenCopy } from '../../core/store/acl/acl-reads.ts'
+import { fold } from '../../core/store/engine/tables.ts'
+import type { Store } from '../../core/store/store.ts'
+import { settledWithin } from '../../host/sleep.ts'
+import { type LocalAcls, RemoteResolver, type RemoteResolverDeps } from './remote-resolver.ts'
+import { isDownPolicy, type ResolvedToken } from './resolved-token.ts'
+
+const ANSWER_MS_MAX: Millis = 2_000
+const UNCACHED = { downPolicy: 'deny', tokenTtl: 0, policyTtl: 0, roleTtl: 0 } as const
+
+export interface SecondaryResolvers {
+  remote: RemoteResolver
+  /** Only with token replication. The result is undefined if the primary does not confirm the token in time. */
+  uncopied: ((secret: string) => Promise<ResolvedToken | undefined>) | undefined
+}
+
+export function secondaryResolvers(store: Store, replicates: boolean, deps: RemoteResolverDeps): SecondaryResolvers {
+  const remoteDeps = { ...deps, watchChanges: replicates ? undefined : deps.watchChanges, local: localAcls(store) }
+  return { remote: new RemoteResolver(remoteDeps), uncopied: replicates ? uncopied(store, remoteDeps) : undefined }
+}
+
+/**
+ * Resolves the tokens that the datacenter lacks during its first copy. It may lack one because it has deleted it, and
+ * the mark of that copy outlives it if a leader of another version completes it. So only the primary's answer to this
+ * request counts: there is no cache and no down policy, and without that answer the token is refused.
+ */
+function uncopied(store: Store, deps: RemoteResolverDeps): SecondaryResolvers['uncopied'] {
+  const remote = new RemoteResolver({ ...deps, acl: { ...deps.acl, ...UNCACHED } })
+  // A stream would otherwise go on asking the primary.
+  store.onChange(['system-metadata'], () => {
+    if (!store.read(isFirstTokenCopy)) remote.evictAll()
+  })
+  return async (secret) => {
+    const lookup = Promise.try(remote.resolve, secret).catch(() => undefined)
+    const resolved = (await settledWithin(deps.host, ANSWER_MS_MAX, lookup)) ? await lookup : undefined
+    return resolved === undefined || isDownPolicy(resolved) ? undefined : resolved
+  }
+}
+
+function localAcls(store: Store): LocalAcls {
+  return {
+    policy: (id) => store.read((txn) => txn.get('acl-policies', fold(id))),
+    role: (id) => store.read((txn) => txn.get('acl-roles', fold(id))),
+    onChange(run) {
+      store.onReplace(run)
+      store.onChange(['acl-policies', 'acl-roles'], () => run())
+    },
+  }
+}
