@@ -1,4 +1,4 @@
-/** How a server of a secondary datacenter resolves tokens through the primary. The primary's servers do not load it. */
+/** How a server of a secondary datacenter resolves tokens through the primary. */
 import type { Millis } from '../../base/text/units.ts'
 import { isFirstTokenCopy } from '../../core/store/acl/acl-reads.ts'
 import { fold } from '../../core/store/engine/tables.ts'

@@ -1,4 +1,7 @@
-/** Assembles the duties that copy ACLs, config entries and declarations from the primary. Only a secondary loads it. */
+/**
+ * What only a secondary's server loads: the duties that copy ACLs, config entries and declarations from the primary, and
+ * the resolvers that ask it for tokens.
+ */
 import { stop } from '../../../base/disposables.ts'
 import { olderServer } from '../../../core/gossip/older-server.ts'
 import { aclReplicationDuty } from './acl-replication.ts'
