@@ -108,10 +108,8 @@ export class Call<M extends Method> {
   #afterQuorumMs: Millis
   /** When the call was last in a server's hands, other than to wait for a leader. */
   #servedAt: Instant
-  /** Whether an attempt that reached a server has restarted the hold timeout. */
-  #wasRenewed = false
-  /** The servers to which a dial has stalled. */
-  #stalled: Set<string> | undefined
+  /** The causes that have restarted the hold timeout. */
+  #renewals: Set<string> | undefined
 
   /** Gives a write its identity (docs/internals/exactly-once.md). The caller must call `end`. */
   constructor(deps: CallDeps, method: M, args: Args<M>, context: CallContext, holdMs = deps.config.rpcHoldTimeout) {
@@ -256,21 +254,21 @@ export class Call<M extends Method> {
   /**
    * Restarts the hold timeout after a long attempt: a blocking query was not waiting for a server all that time, and a
    * dial that stalled left no time for other servers. A dial does so once per server, or a firewall would hold the call
-   * forever. A read that does not block does so once: its server may have been frozen, but the read may also be what
-   * overloaded it.
+   * forever. Any other call does so once: its server may have been frozen, but the call may also be what overloaded it.
+   * An identified write may meet a failed leader twice, through a follower and directly, and does so once for each.
    */
   #moveDeadline(error: unknown, address: string, tookMs: Millis, now: Instant): void {
     if (error instanceof LeaderChanged) return this.#onMoved(now)
     if (isNoLeader(error)) return
     if (this.#isWaitingRead) return this.#onMoved(now)
     if (tookMs < this.#holdMs / 2 && !(error instanceof Evicted)) return
-    if (error instanceof ConnectionLost && !error.sent) {
-      this.#stalled ??= new Set()
-      if (this.#stalled.has(address)) return
-      this.#stalled.add(address)
-    } else if (!this.#blocks) {
-      if (this.#wasRenewed) return
-      this.#wasRenewed = true
+    const isLost = error instanceof ConnectionLost
+    const hasStalled = isLost && !error.sent
+    if (hasStalled || !this.#blocks) {
+      const cause = hasStalled ? `dial ${address}` : isLost && this.isIdentified ? 'lost write' : 'attempt'
+      this.#renewals ??= new Set()
+      if (this.#renewals.has(cause)) return
+      this.#renewals.add(cause)
     }
     this.#heldUntil = Math.max(this.#heldUntil, now + this.#holdMs)
   }
