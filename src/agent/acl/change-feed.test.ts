@@ -6,6 +6,7 @@ import { memoryRows } from '../../core/store/engine/memory.ts'
 import { makeStore } from '../../core/store/store.ts'
 import { withScheduler } from '../../host/scheduler.ts'
 import type { AclPolicy } from '../../model/acl/acl.ts'
+import { FIRST_TOKEN_COPY } from '../../model/cluster/system-metadata.ts'
 import { changeDigest, makeChangeFeed, WATCH_WAIT_MS } from './change-feed.ts'
 
 const ID = '10000000-0000-0000-0000-000000000000'
@@ -47,6 +48,21 @@ function setup() {
 }
 
 suite('ACL change feed', () => {
+  test("resets at the end of a secondary's first copy, and for no other system metadata", async () => {
+    const { store, feed, advance } = setup()
+    async function isResetBy(Op: 'upsert' | 'delete', Key: string) {
+      const next = feed.watch((await feed.watch(0)).Index)
+      const Entry = { Key, Value: 'true', CreateIndex: 0, ModifyIndex: 0 }
+      store.apply(store.applied + 1, { type: 'SystemMetadata', body: { Datacenter: 'dc2', Op, Entry } })
+      await advance(WATCH_WAIT_MS)
+      return (await next).Reset
+    }
+    assert.equal(await isResetBy('upsert', FIRST_TOKEN_COPY), false)
+    assert.equal(await isResetBy('upsert', 'other'), false)
+    assert.equal(await isResetBy('delete', 'other'), false)
+    assert.equal(await isResetBy('delete', FIRST_TOKEN_COPY), true)
+  })
+
   test('starts with a reset, skips new rows, and reports an update by its digest', async () => {
     const { feed, setPolicy, advance } = setup()
     const { Index, Reset } = await feed.watch(0)

@@ -16,6 +16,7 @@ import type { Store } from '../../core/store/store.ts'
 import type { Cancel, Host } from '../../host/host.ts'
 import type { AclPolicy, AclRole, AclToken } from '../../model/acl/acl.ts'
 import type { AclChanges } from '../../model/acl/methods.ts'
+import { FIRST_TOKEN_COPY, type SystemMetadata } from '../../model/cluster/system-metadata.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
 
@@ -77,11 +78,12 @@ export function makeChangeFeed(host: Pick<Host, 'now' | 'wake' | 'scheduler'>, s
     return { Index: index, Reset, Changed: Reset ? [] : history.slice(history.length - count) }
   }
 
-  const unsubscribe = store.onChange(['acl-tokens', 'acl-policies', 'acl-roles'], ({ changes }) => {
+  const unsubscribe = store.onChange(['acl-tokens', 'acl-policies', 'acl-roles', 'system-metadata'], ({ changes }) => {
     for (const change of changes) {
       const id = changedId(change)
-      if (id === undefined) continue
-      pending.ids.push(id)
+      if (id !== undefined) pending.ids.push(id)
+      else if (endsFirstCopy(change)) pending.reset = true
+      else continue
       schedule()
     }
   })
@@ -136,4 +138,9 @@ function changedId({ table, before }: Change): string | undefined {
   if (before === undefined) return undefined
   if (table === 'acl-tokens') return (before as AclToken).AccessorID
   return table === 'acl-policies' || table === 'acl-roles' ? (before as AclPolicy | AclRole).ID : undefined
+}
+
+/** Until then, agents have cached rows of the primary, which may have changed or gone before they were copied. */
+function endsFirstCopy({ table, before, after }: Change): boolean {
+  return table === 'system-metadata' && after === undefined && (before as SystemMetadata).Key === FIRST_TOKEN_COPY
 }

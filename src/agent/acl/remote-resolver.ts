@@ -63,6 +63,8 @@ export interface RemoteResolverDeps extends FetcherDeps {
   /** Policies and roles in a server's own state. Absent on client agents. */
   local?: LocalAcls
   watchChanges?: WatchChanges | undefined
+  /** Whether a follower's answer does not count. */
+  needsLeader?: boolean
 }
 
 export interface LocalAcls extends AclRows {
@@ -205,7 +207,7 @@ export class RemoteResolver {
   /** Tries any server first, and the leader only if that response may predate a reported change. */
   async #resolveRemotely(secret: string): Promise<ResolvedToken> {
     for (let tries = 1, fromLeader = false; ; tries++) {
-      const attempt = this.#fetcher.attempt(fromLeader)
+      const attempt = this.#fetcher.attempt(fromLeader || this.#deps.needsLeader === true)
       const resolution = await this.#fetcher.fetch(secret, attempt, () => {
         // Subscribers must not go on with the old permissions for as long as it takes to compile the new ones.
         if (this.#resolvedTokens.get(secret)?.outdated) this.#evict(secret)

@@ -44,7 +44,7 @@ function setup({
   downPolicy = 'extend-cache',
   ofPrimary = undefined as AclToken | undefined,
 } = {}) {
-  const primary = { state: 'up' as 'up' | 'down' | 'frozen' }
+  const primary = { state: 'up' as 'up' | 'down' | 'frozen' | 'follower only', Policies: [], Roles: [] }
   const timers: (() => void)[] = []
   const store = makeStore(memoryRows())
   let index = 0
@@ -70,8 +70,10 @@ function setup({
     }),
     tokens: { get: (kind: string) => (kind === 'agent_recovery' ? 'recovery' : '') },
     caller: {
-      async call(_: string, { TokenID }: { TokenID: string }) {
+      async call(method: string, { TokenID, AllowStale }: { TokenID: string; AllowStale: boolean }) {
+        if (method !== 'ACL.TokenRead') return primary
         requests.push(TokenID)
+        if (primary.state === 'follower only' && !AllowStale) throw new ConsulError('no-leader')
         if (primary.state === 'down') throw new Error('no path to datacenter')
         if (primary.state === 'frozen') await new Promise(() => {})
         if (ofPrimary !== undefined) return { Token: ofPrimary, SourceDatacenter: 'first' }
@@ -163,8 +165,8 @@ suite('server token resolver', () => {
     assert.deepEqual(requests, ['b'])
   })
 
-  function copying(downPolicy?: string) {
-    const server = setup({ datacenter: 'second', tokenReplication: true, ofPrimary: token('b'), downPolicy })
+  function copying(downPolicy?: string, ofPrimary = token('b')) {
+    const server = setup({ datacenter: 'second', tokenReplication: true, ofPrimary, downPolicy })
     server.markFirstCopy('upsert')
     server.write('a')
     return server
@@ -187,6 +189,39 @@ suite('server token resolver', () => {
     await assert.rejects(invented, { code: 'acl-not-found' })
     assert.equal(await copied, 'of-b')
   })
+
+  test('during the first copy, no request waits for a primary that is overdue', async () => {
+    const { primary, timers, accessorOf } = copying()
+    primary.state = 'frozen'
+    const first = accessorOf('')
+    for (const run of timers.splice(0)) run()
+    assert.equal(await accessorOf('a'), 'of-a')
+    const anonymous = await first
+    const pending = new Promise((resolve) => setImmediate(resolve, 'still waiting'))
+    assert.equal(await Promise.race([accessorOf(''), pending]), anonymous)
+  })
+
+  test('during the first copy, a follower of the primary cannot confirm a token', async () => {
+    const { primary, accessorOf } = copying()
+    primary.state = 'follower only'
+    await assert.rejects(accessorOf('b'), { code: 'acl-not-found' })
+  })
+
+  for (const [kind, type] of [
+    ['Policies', 'ACLPolicySet'],
+    ['Roles', 'ACLRoleSet'],
+  ] as const)
+    test(`during the first copy, refuses an uncopied token whose stored ${kind.toLowerCase()} are outdated`, async () => {
+      const link = { ID: '10000000-0000-0000-0000-000000000000', Name: 'shared' }
+      const version = (hash: number) => ({ ...link, Rules: '', Policies: null, Hash: Uint8Array.of(hash) })
+      const { primary, store, accessorOf } = copying(undefined, { ...token('b'), [kind]: [link] })
+      primary[kind] = [version(1)]
+      assert.equal(await accessorOf('b'), 'of-b')
+      store.apply(100, { type, body: { [kind]: [version(1)] } })
+      assert.equal(await accessorOf('b'), 'of-b')
+      primary[kind] = [version(2)]
+      await assert.rejects(accessorOf('b'), { code: 'acl-not-found' })
+    })
 
   test('after the first copy, has the subscribers of an uncopied token resolve it again', async () => {
     const { resolveToken, markFirstCopy } = copying()

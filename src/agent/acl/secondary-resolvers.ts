@@ -1,14 +1,18 @@
 /** How a server of a secondary datacenter resolves tokens through the primary. */
+import { sameBytes } from '../../base/bytes/same-bytes.ts'
 import type { Millis } from '../../base/text/units.ts'
 import { isFirstTokenCopy } from '../../core/store/acl/acl-reads.ts'
 import { fold } from '../../core/store/engine/tables.ts'
 import type { Store } from '../../core/store/store.ts'
 import { settledWithin } from '../../host/sleep.ts'
+import type { AclPolicy, AclRole } from '../../model/acl/acl.ts'
 import { type LocalAcls, RemoteResolver, type RemoteResolverDeps } from './remote-resolver.ts'
-import { isDownPolicy, type ResolvedToken } from './resolved-token.ts'
+import { type AclRows, isDownPolicy, type ResolvedToken } from './resolved-token.ts'
 
 const ANSWER_MS_MAX: Millis = 2_000
 const UNCACHED = { downPolicy: 'deny', tokenTtl: 0, policyTtl: 0, roleTtl: 0 } as const
+const NO_HASH = new Uint8Array()
+const NO_ROWS: LocalAcls = { policy: () => undefined, role: () => undefined, onChange() {} }
 
 export interface SecondaryResolvers {
   remote: RemoteResolver
@@ -23,20 +27,41 @@ export function secondaryResolvers(store: Store, replicates: boolean, deps: Remo
 
 /**
  * Resolves the tokens that the datacenter lacks during its first copy. It may lack one because it has deleted it, and
- * the mark of that copy outlives it if a leader of another version completes it. So only the primary's answer to this
- * request counts: there is no cache and no down policy, and without that answer the token is refused.
+ * the mark of that copy outlives it if a leader of another version completes it. So only the answer of the primary's
+ * leader to this request counts: there is no cache and no down policy, and without that answer the token is refused.
  */
 function uncopied(store: Store, deps: RemoteResolverDeps): SecondaryResolvers['uncopied'] {
-  const remote = new RemoteResolver({ ...deps, acl: { ...deps.acl, ...UNCACHED } })
+  const remote = new RemoteResolver({ ...deps, acl: { ...deps.acl, ...UNCACHED }, local: NO_ROWS, needsLeader: true })
+  const stored = localAcls(store)
+  /** While a lookup is overdue, the primary counts as hung, and no request waits for it. */
+  let overdueCount = 0
   // A stream would otherwise go on asking the primary.
   store.onChange(['system-metadata'], () => {
     if (!store.read(isFirstTokenCopy)) remote.evictAll()
   })
   return async (secret) => {
+    if (overdueCount > 0) return undefined
     const lookup = Promise.try(remote.resolve, secret).catch(() => undefined)
-    const resolved = (await settledWithin(deps.host, ANSWER_MS_MAX, lookup)) ? await lookup : undefined
-    return resolved === undefined || isDownPolicy(resolved) ? undefined : resolved
+    if (!(await settledWithin(deps.host, ANSWER_MS_MAX, lookup))) {
+      overdueCount += 1
+      void lookup.then(() => (overdueCount -= 1))
+      return undefined
+    }
+    const resolved = await lookup
+    return resolved === undefined || isDownPolicy(resolved) || isOutdated(stored, resolved) ? undefined : resolved
   }
+}
+
+/** Client agents would combine the token with the stored roles and policies, which it may never have had. */
+function isOutdated(stored: AclRows, { token, unreplicated: current }: ResolvedToken): boolean {
+  const roles = (token?.Roles ?? []).flatMap(({ ID }) => current?.role(ID) ?? [])
+  const links = [token, ...roles].flatMap((holder) => holder?.Policies ?? [])
+  const policies = links.flatMap(({ ID }) => current?.policy(ID) ?? [])
+  const differs = (row: AclPolicy | AclRole, copy = row) => !sameBytes(row.Hash ?? NO_HASH, copy.Hash ?? NO_HASH)
+  return (
+    roles.some((row) => differs(row, stored.role(row.ID))) ||
+    policies.some((row) => differs(row, stored.policy(row.ID)))
+  )
 }
 
 function localAcls(store: Store): LocalAcls {
