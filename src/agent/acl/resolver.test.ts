@@ -44,7 +44,11 @@ function setup({
   downPolicy = 'extend-cache',
   ofPrimary = undefined as AclToken | undefined,
 } = {}) {
-  const primary = { state: 'up' as 'up' | 'down' | 'frozen' | 'follower only', Policies: [], Roles: [] }
+  const primary = {
+    state: 'up' as 'up' | 'down' | 'frozen' | 'follower only',
+    Policies: [] as object[],
+    Roles: [] as object[],
+  }
   const timers: (() => void)[] = []
   const store = makeStore(memoryRows())
   let index = 0
@@ -217,7 +221,7 @@ suite('server token resolver', () => {
       const { primary, store, accessorOf } = copying(undefined, { ...token('b'), [kind]: [link] })
       primary[kind] = [version(1)]
       assert.equal(await accessorOf('b'), 'of-b')
-      store.apply(100, { type, body: { [kind]: [version(1)] } })
+      store.apply(100, { type, body: { [kind]: [version(1)] } } as never)
       assert.equal(await accessorOf('b'), 'of-b')
       primary[kind] = [version(2)]
       await assert.rejects(accessorOf('b'), { code: 'acl-not-found' })
