@@ -227,6 +227,18 @@ suite('server token resolver', () => {
       await assert.rejects(accessorOf('b'), { code: 'acl-not-found' })
     })
 
+  test('during the first copy, refuses an uncopied token whose stored role has a deleted policy', async () => {
+    const policy = { ID: '10000000-0000-0000-0000-000000000000', Name: 'deleted', Rules: '', Hash: null }
+    const role = { ID: '20000000-0000-0000-0000-000000000000', Name: 'role', Hash: null }
+    const { primary, store, accessorOf } = copying(undefined, { ...token('b'), Roles: [role] })
+    primary.Roles = [{ ...role, Policies: null }]
+    store.apply(100, { type: 'ACLPolicySet', body: { Policies: [policy] } } as never)
+    store.apply(101, { type: 'ACLRoleSet', body: { Roles: [{ ...role, Policies: [policy] }] } } as never)
+    await assert.rejects(accessorOf('b'), { code: 'acl-not-found' })
+    store.apply(102, { type: 'ACLPolicyDelete', body: { PolicyIDs: [policy.ID] } } as never)
+    assert.equal(await accessorOf('b'), 'of-b')
+  })
+
   test('after the first copy, has the subscribers of an uncopied token resolve it again', async () => {
     const { resolveToken, markFirstCopy } = copying()
     const resolved = await resolveToken('b')

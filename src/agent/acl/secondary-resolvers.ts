@@ -54,14 +54,18 @@ function uncopied(store: Store, deps: RemoteResolverDeps): SecondaryResolvers['u
 
 /** Client agents would combine the token with the stored roles and policies, which it may never have had. */
 function isOutdated(stored: AclRows, { token, unreplicated: current }: ResolvedToken): boolean {
-  const roles = (token?.Roles ?? []).flatMap(({ ID }) => current?.role(ID) ?? [])
-  const links = [token, ...roles].flatMap((holder) => holder?.Policies ?? [])
-  const policies = links.flatMap(({ ID }) => current?.policy(ID) ?? [])
-  const differs = (row: AclPolicy | AclRole, copy = row) => !sameBytes(row.Hash ?? NO_HASH, copy.Hash ?? NO_HASH)
+  const roleIds = (token?.Roles ?? []).map(({ ID }) => ID)
+  const holders = [token, ...roleIds.map((id) => stored.role(id) ?? current?.role(id))]
+  const policyIds = holders.flatMap((holder) => holder?.Policies ?? []).map(({ ID }) => ID)
   return (
-    roles.some((row) => differs(row, stored.role(row.ID))) ||
-    policies.some((row) => differs(row, stored.policy(row.ID)))
+    roleIds.some((id) => differs(stored.role(id), current?.role(id))) ||
+    policyIds.some((id) => differs(stored.policy(id), current?.policy(id)))
   )
+}
+
+function differs<Row extends AclPolicy | AclRole>(copy: Row | undefined, original: Row | undefined): boolean {
+  if (copy === undefined) return false
+  return original === undefined || !sameBytes(copy.Hash ?? NO_HASH, original.Hash ?? NO_HASH)
 }
 
 function localAcls(store: Store): LocalAcls {
