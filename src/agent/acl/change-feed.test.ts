@@ -7,7 +7,8 @@ import { makeStore } from '../../core/store/store.ts'
 import { withScheduler } from '../../host/scheduler.ts'
 import type { AclPolicy } from '../../model/acl/acl.ts'
 import { FIRST_TOKEN_COPY } from '../../model/cluster/system-metadata.ts'
-import { changeDigest, makeChangeFeed, WATCH_WAIT_MS } from './change-feed.ts'
+import { makeChangeFeed } from './change-feed.ts'
+import { changeDigest, WATCH_WAIT_MS } from './change-protocol.ts'
 
 const ID = '10000000-0000-0000-0000-000000000000'
 

@@ -7,7 +7,6 @@
  * of IDs: a caller recognizes the rows it already knows and learns nothing about the others.
  */
 
-import { createHash } from 'node:crypto'
 import { pushAll } from '../../base/data/lists.ts'
 import type { Instant, Millis } from '../../base/text/units.ts'
 import type { Change } from '../../core/store/engine/rows.ts'
@@ -19,9 +18,8 @@ import type { AclChanges } from '../../model/acl/methods.ts'
 import { FIRST_TOKEN_COPY, type SystemMetadata } from '../../model/cluster/system-metadata.ts'
 import { ConsulError } from '../../model/errors.ts'
 import type { CancelSignal } from '../../model/rpc.ts'
+import { changeDigest, WATCH_WAIT_MS } from './change-protocol.ts'
 
-/** How long a call blocks without a change. */
-export const WATCH_WAIT_MS: Millis = 60_000
 /** Changes retained. A watcher that falls further behind must expire its whole cache. */
 const HISTORY_MAX = 1_024
 /**
@@ -32,11 +30,6 @@ const PAUSE_MS_PER_WATCHER: Millis = 2
 const PAUSE_MS_MAX: Millis = 5_000
 /** Watchers woken in one event loop tick. */
 const WAKE_SLICE = 64
-
-/** The digest that identifies a token (by its accessor ID), policy or role in the feed. */
-export function changeDigest(id: string): string {
-  return createHash('sha256').update(id.toLowerCase()).digest('base64url').slice(0, 16)
-}
 
 export interface ChangeFeed {
   /** Resolves with the changes after that index, or with none after `WATCH_WAIT_MS`. Index 0 resolves at once. */
