@@ -50,6 +50,15 @@ suite('pool-wide keyring operations', () => {
     }
   })
 
+  test('a member that gossip misses is asked directly', () => {
+    // Nine members are the most that repeat a broadcast only four times, so about one in 13 misses somebody.
+    const { sim, all } = pool(9, { keys: [OLD] })
+    for (let sent = 0; sent < 100; sent++) {
+      assert.equal(request(sim, all[sent % all.length]!, {}).error, '', `query ${sent}`)
+      sim.run(1000)
+    }
+  })
+
   test('each failing member is reported with its reason', () => {
     const { sim, all } = pool(3, { keys: [OLD] })
     all[1]!.keyring.install(NEW)

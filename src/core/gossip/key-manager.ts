@@ -74,7 +74,7 @@ export class KeyManager {
     }
     const payload = codec.encodeSerf({ type: 'keyRequest', Key: decoded.bytes })
     const error = queries.send(
-      { name: QUERIES[operation], payload, relayFactor },
+      { name: QUERIES[operation], payload, relayFactor, needsAll: true },
       {
         ack: () => {},
         response: (from, response) => {

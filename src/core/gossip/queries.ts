@@ -34,6 +34,8 @@ const PING_QUERY = '_serf_ping'
 const INTERNAL = '_serf_'
 /** Maximum length of a filter's regular expression, which comes from a peer. Longer ones match nothing. */
 const EXPRESSION_MAX = 1024
+/** The share of a query's timeout after which gossip has reached all members that it will reach. */
+const SPREAD_SHARE = 0.25
 
 export interface QueryParams {
   name: string
@@ -42,6 +44,8 @@ export interface QueryParams {
   wantAcks?: boolean
   relayFactor?: number
   timeoutMs?: number
+  /** Every member must respond, so those that gossip has missed are asked directly. */
+  needsAll?: boolean
 }
 
 export interface QueryHandlers {
@@ -115,7 +119,9 @@ export class Queries {
     if (bytes.length > config.queryBytesMax) return `query exceeds limit of ${config.queryBytesMax} bytes`
     const { LTime } = query
     this.ring.clock.increment()
-    this.#pending.set(LTime, { ...handlers, id: query.ID, acks: new Set(), responses: new Set() })
+    const responses = new Set<string>()
+    this.#pending.set(LTime, { ...handlers, id: query.ID, acks: new Set(), responses })
+    if (params.needsAll) timers.after(timeoutMs * SPREAD_SHARE, () => this.#sendToSilent(bytes, responses))
     timers.after(timeoutMs, () => {
       this.#pending.delete(LTime)
       handlers.done()
@@ -166,6 +172,13 @@ export class Queries {
     ;(isAck ? acks : responses).add(1)
     if (isAck) pending.ack(From)
     else pending.response(From, Payload)
+  }
+
+  /** A member that has seen the query ignores this copy. */
+  #sendToSilent(query: Uint8Array, responses: ReadonlySet<string>): void {
+    const { list } = this.#options
+    for (const node of list.nodes.all())
+      if (isUp(node) && !responses.has(node.name)) list.sendUser(targetOf(node), query)
   }
 
   #matchesFilters(query: Query): boolean {
