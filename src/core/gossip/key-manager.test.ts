@@ -59,6 +59,18 @@ suite('pool-wide keyring operations', () => {
     }
   })
 
+  test('a member that joins after a query is not asked directly', () => {
+    const { sim, all } = pool(5, { keys: [OLD] })
+    const key = base64(NEW)
+    sim.inject(all[0]!, { kind: 'keys', ticket: sim.ticket(), operation: 'install', key, relayFactor: 0 })
+    sim.run(750)
+    const late = sim.add('late')
+    sim.join(late, all[0]!)
+    sim.run(5000)
+    assert.equal(late.serf.members().length, 6)
+    assert.deepEqual(late.keyring.keys, [OLD])
+  })
+
   test('each failing member is reported with its reason', () => {
     const { sim, all } = pool(3, { keys: [OLD] })
     all[1]!.keyring.install(NEW)

@@ -121,7 +121,7 @@ export class Queries {
     this.ring.clock.increment()
     const responses = new Set<string>()
     this.#pending.set(LTime, { ...handlers, id: query.ID, acks: new Set(), responses })
-    if (params.needsAll) timers.after(timeoutMs * SPREAD_SHARE, () => this.#sendToSilent(bytes, responses))
+    if (params.needsAll) this.#repeatToSilent(query, responses, timeoutMs * SPREAD_SHARE)
     timers.after(timeoutMs, () => {
       this.#pending.delete(LTime)
       handlers.done()
@@ -174,11 +174,17 @@ export class Queries {
     else pending.response(From, Payload)
   }
 
-  /** A member that has seen the query ignores this copy. */
-  #sendToSilent(query: Uint8Array, responses: ReadonlySet<string>): void {
-    const { list } = this.#options
-    for (const node of list.nodes.all())
-      if (isUp(node) && !responses.has(node.name)) list.sendUser(targetOf(node), query)
+  /**
+   * A member that has seen the query ignores this copy. It must not reach one that joins meanwhile, whose response would
+   * count for a missing one, so it goes only to the present members, and they do not pass it on.
+   */
+  #repeatToSilent(query: Query, responses: ReadonlySet<string>, delayMs: number): void {
+    const { codec, list, timers } = this.#options
+    const members = list.nodes.all().filter(isUp)
+    timers.after(delayMs, () => {
+      const copy = codec.encodeSerf({ ...query, Flags: query.Flags | FLAG_NO_BROADCAST })
+      for (const node of members) if (isUp(node) && !responses.has(node.name)) list.sendUser(targetOf(node), copy)
+    })
   }
 
   #matchesFilters(query: Query): boolean {
