@@ -149,13 +149,14 @@ export function containersSuite(command: string | undefined, skip: string | fals
       for (const name of Object.keys(pod)) engine.set(name, undefined, 'destroy')
     })
 
-    test('a forwarded port whose connections end at once is critical', { skip: command !== undefined }, async () => {
-      const reply = { HostConfig: { NetworkMode: 'pasta' } }
-      engine.set('empty', web({ SERVICE_CHECK_INITIAL_STATUS: 'passing' }, { reply }))
-      await shows({ a: true, c: true, empty: false })
-      assert.match((await call('GET', '/v1/agent/checks'))['service:box:empty:80'].Output, /nothing listens behind/)
-      engine.set('empty', undefined, 'destroy')
-    })
+    if (command === undefined)
+      test('a forwarded port whose connections end at once is critical', async () => {
+        const reply = { HostConfig: { NetworkMode: 'pasta' } }
+        engine.set('empty', web({ SERVICE_CHECK_INITIAL_STATUS: 'passing' }, { reply }))
+        await shows({ a: true, c: true, empty: false })
+        assert.match((await call('GET', '/v1/agent/checks'))['service:box:empty:80'].Output, /nothing listens behind/)
+        engine.set('empty', undefined, 'destroy')
+      })
 
     test('a container is critical from its own stop signal until its next start, but not from another', async () => {
       const labels = web().labels
