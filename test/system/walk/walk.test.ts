@@ -54,9 +54,10 @@ suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: FILE_
     'previous: stop c2; wait 45; start c2',
     NO_RELEASE,
   )
+  // The new check's first result is often synced during the leave. A leader of Consul keeps what that sync restores.
   walks(
     'an agent of Consul returns long after it has left, and is upgraded',
-    'consul: put c2 a; register c2 healthy; wait 1; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',
+    'consul: lead s1; put c2 a; register c2 healthy; wait 1; stop c2; wait 45; start c2; wait 25; upgrade s3; wait 35; upgrade c2',
     NO_CONSUL_1_16,
   )
   walks(
