@@ -25,6 +25,13 @@ const needsIdleMachine = (plan: string) => /[:;] restart /.test(plan)
 
 for (const [title, plan] of Object.entries(REGRESSIONS)) if (needsIdleMachine(plan)) walks(title, plan)
 
+// Lookups also wait while c2, which runs from its TypeScript source, loads its diagnostics for the final `doctor`.
+walks(
+  'an agent of the previous release returns long after it has left',
+  'previous: stop c2; wait 45; start c2',
+  NO_RELEASE,
+)
+
 suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: FILE_TIMEOUT_MS.other }, () => {
   for (const [title, plan] of Object.entries(REGRESSIONS)) if (!needsIdleMachine(plan)) walks(title, plan)
   walks(
@@ -47,11 +54,6 @@ suite('the walk on real processes', { concurrency: PLANS_AT_ONCE, timeout: FILE_
   walks(
     'a cluster that the previous release has enrolled is upgraded, goes back, and is upgraded again',
     `enrolled all-previous: put c1 a; ${everyAgent('upgrade')}; put c2 b; ${everyAgent('downgrade')}; put c1 c; ${everyAgent('upgrade')}; rotate gossip ca`,
-    NO_RELEASE,
-  )
-  walks(
-    'an agent of the previous release returns long after it has left',
-    'previous: stop c2; wait 45; start c2',
     NO_RELEASE,
   )
   // The new check's first result is often synced during the leave. A leader of Consul keeps what that sync restores.
